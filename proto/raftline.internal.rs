@@ -285,6 +285,10 @@ pub struct ChangedReplay {
     /// The fields that the member would drop. Such a report is never recorded as its own.
     #[prost(string, tag = "15")]
     pub dropped: ::prost::alloc::string::String,
+    /// The replies are the same, but the state differs from the one at the last graceful stop. Such a
+    /// report is not recorded either.
+    #[prost(bool, tag = "16")]
+    pub is_of_state: bool,
 }
 /// The state of a member does not result from the changed replay that has this `run`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -470,6 +474,9 @@ pub struct RecordExtension {
     /// The build for which that holds.
     #[prost(fixed32, tag = "109")]
     pub accepted_build: u32,
+    /// The operator or a witness has accepted that the state differs from the copy at this index.
+    #[prost(uint64, tag = "110")]
+    pub accepted_copy: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Class {

@@ -482,6 +482,9 @@ pub struct Propose {
     /// bit of the length marks a client's `since` as u64 LE after it.
     #[prost(uint32, repeated, tag = "4")]
     pub keyed: ::prost::alloc::vec::Vec<u32>,
+    /// The numbered commands must keep their order. From protocol version 9 on.
+    #[prost(bool, tag = "5")]
+    pub is_ordered: bool,
 }
 /// The answer to a command that came with a key, in front of the state in a snapshot.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -1,10 +1,8 @@
 //! Decides which requests an example serves, because none of its routes has a login.
 //!
 //! Administrative routes change the members, or read and replace the whole state. They are served
-//! only to this machine, unless the operator gives `--admin-routes`. A web page in a browser on this
-//! machine could reach them too, so no route is served to a page of another site.
-
-use std::net::{IpAddr, ToSocketAddrs};
+//! only with `--admin-routes`, also on loopback, because a proxy may forward to that address. A web
+//! page in a browser could reach them too, so no route is served to a page of another site.
 
 use axum::Router;
 use axum::extract::Request;
@@ -15,9 +13,9 @@ use clap::Args;
 
 type Refusal = (StatusCode, &'static str);
 
-const NOT_LOCAL: Refusal = (
+const NOT_SERVED: Refusal = (
     StatusCode::FORBIDDEN,
-    "this route is served only on loopback: use raftctl, or start the node with --admin-routes\n",
+    "this route is turned off: use raftctl, or start the node with --admin-routes\n",
 );
 const CROSS_SITE: Refusal = (StatusCode::FORBIDDEN, "a page of another site sent this request\n");
 
@@ -26,18 +24,16 @@ const PAGES: [&str; 2] = ["/", "/raft"];
 
 #[derive(Clone, Copy, Debug, Default, Args)]
 pub(crate) struct Access {
-    /// Serves the administrative routes to other machines too. They have no login.
-    #[arg(long)]
+    /// Serves the administrative routes. They have no login.
+    #[arg(long, env = "ADMIN_ROUTES")]
     pub(crate) admin_routes: bool,
 }
 
 impl Access {
-    /// All routes of a server that listens at `addr`.
-    pub(crate) fn routes(self, addr: Option<&str>, public: Router, admin: Router) -> Router {
-        let is_local = addr.is_some_and(listens_on_loopback);
+    /// All routes of a server.
+    pub(crate) fn routes(self, public: Router, admin: Router) -> Router {
         let check_admin = move |request: Request| async move {
-            let is_allowed = self.admin_routes || (is_local && names_loopback(&request));
-            if is_allowed { Ok(request) } else { Err(NOT_LOCAL) }
+            if self.admin_routes { Ok(request) } else { Err(NOT_SERVED) }
         };
         refusing_other_sites(public.merge(admin.route_layer(map_request(check_admin))))
     }
@@ -59,19 +55,6 @@ fn is_cross_site(request: &Request) -> bool {
     let is_own =
         |origin: &str| origin.split_once("://").is_some_and(|(_, at)| Some(at) == host(request));
     header(request, "origin").is_some_and(|origin| !is_own(origin))
-}
-
-fn listens_on_loopback(addr: &str) -> bool {
-    addr.to_socket_addrs().is_ok_and(|mut all| all.all(|at| at.ip().to_canonical().is_loopback()))
-}
-
-/// Whether the caller has asked for this machine. Any other name has come through a proxy, or
-/// belongs to a site that has pointed it to loopback, so that its pages count as our own.
-fn names_loopback(request: &Request) -> bool {
-    let Some(Ok(authority)) = host(request).map(str::parse::<Authority>) else { return false };
-    let name = authority.host().trim_matches(['[', ']']);
-    name.eq_ignore_ascii_case("localhost")
-        || name.parse().is_ok_and(|ip: IpAddr| ip.to_canonical().is_loopback())
 }
 
 /// The host and port that the caller has asked for. HTTP/2 has them in the URI.

@@ -67,8 +67,7 @@ async fn run_node(flags: Flags, access: Access) -> Result<(), Failure> {
     // The database is inside the data directory, so that both are lost or kept together.
     let node = service.store(|dir| Jobs::open(&dir.join("jobs")))?;
     tokio::spawn(upgrade::when_possible(node.mailbox()));
-    let addr = service.settings().http_addr.as_deref();
     let public = http::routes(node.mailbox());
-    let routes = access.routes(addr, public, http::admin_routes(node.mailbox()));
+    let routes = access.routes(public, http::admin_routes(node.mailbox()));
     service.run(node, routes).await
 }

@@ -11,6 +11,7 @@ PAUSE=0.05  # the polling interval
 BATCH=20    # keys written at each step
 READERS=8   # at a time
 
+export ADMIN_ROUTES=true
 dir=$(mktemp -d)
 declare -A pid=() # node id -> its process
 passed=0

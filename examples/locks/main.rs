@@ -35,10 +35,8 @@ async fn run() -> Result<(), BoxError> {
     settings.peers = file.nodes;
     let options = permissions(&file.raft);
     settings.config = file.raft;
-    // An operator may name an earlier version, to keep the way back to its binary open.
-    if settings.config.program_version == 0 {
-        settings.config.program_version = machine::RENEWS_TOKENS;
-    }
+    // To keep the way back to an earlier binary open, an operator sets `max_program_version`.
+    settings.config.program_version = machine::RENEWS_TOKENS;
     settings.archive = file.archive;
 
     let service = Service::new(settings)?;

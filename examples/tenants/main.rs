@@ -63,8 +63,7 @@ async fn run_node(flags: Flags, access: Access, zone: &str) -> Result<(), Failur
     let service = Service::new(flags.settings()?)?;
     let mut node = service.groups()?.zone(zone);
     let tenants = node.typed("tenant", |_name| Usage::default());
-    let addr = service.settings().http_addr.as_deref();
     let public = http::routes(tenants, node.stats(), node.mailbox());
-    let routes = access.routes(addr, public, members::admin_routes(node.mailbox()));
+    let routes = access.routes(public, members::admin_routes(node.mailbox()));
     service.run(node, routes).await
 }

@@ -32,13 +32,26 @@ impl Serialize for Verbatim {
     }
 }
 
+/// Which texts a view has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Texts {
+    All,
+    /// None of the program's errors and panics, because the reader has not logged in.
+    Public,
+}
+
 impl Mailbox {
     /// This node's view for the status page: its status, health, the leader weights, what it knows
     /// about the replicas and, with `charts`, the metric history, as JSON. It works even while the
     /// disk blocks the event loop.
-    fn own_view(&self, charts: bool) -> Verbatim {
+    fn own_view(&self, charts: bool, texts: Texts) -> Verbatim {
         let status = self.replica.status.borrow().clone();
-        let health = self.replica.health_in(&status, Audience::Operator);
+        let (status, health) = if texts == Texts::Public {
+            self.replica.public(status, Audience::Operator)
+        } else {
+            let health = self.replica.health_in(&status, Audience::Operator);
+            (status, health)
+        };
 
         let view = self.replica.view();
         let members = view.membership.iter().flat_map(|m| &m.members);
@@ -62,23 +75,33 @@ impl Mailbox {
 
     /// This node's view if it is the leader. With many groups, it first waits briefly for a survey
     /// of the groups.
-    pub(super) async fn view_as_leader(&self) -> Option<Verbatim> {
+    pub(super) async fn view_as_leader(&self, texts: Texts) -> Option<Verbatim> {
         if let Some(groups) = self.replica.operations().filter(|_| self.replica.leads()) {
             clock::timeout(GROUPS_TIMEOUT / 2, groups.survey()).await;
         }
-        self.replica.leads().then(|| self.own_view(true))
+        self.replica.leads().then(|| self.own_view(true, texts))
     }
 
     /// This node's view if it has a health problem, which the leader may not know of.
-    pub(super) fn trouble(&self) -> Option<Verbatim> {
+    pub(super) fn trouble(&self, texts: Texts) -> Option<Verbatim> {
         let is_well = self.health().problems.is_empty();
-        (!is_well).then(|| self.own_view(false))
+        (!is_well).then(|| self.own_view(false, texts))
     }
 
     /// The [`Overview`] as JSON. `words` are the replacements that the status page applies to its
     /// texts.
-    pub(crate) fn overview<'a>(&'a self, words: &'a [(String, String)]) -> BoxFuture<'a, String> {
+    pub(crate) fn overview<'a>(
+        &'a self,
+        words: &'a [(String, String)],
+        texts: Texts,
+    ) -> BoxFuture<'a, String> {
         Box::pin(async move {
+            let (of_leader, of_others, of_groups) = match texts {
+                Texts::All => (Command::View, Command::Trouble, OnGroups::Summary),
+                Texts::Public => {
+                    (Command::PublicView, Command::PublicTrouble, OnGroups::PublicSummary)
+                }
+            };
             let view = self.replica.view();
             let leader = self.replica.leader();
             let own = view.identity.map_or(0, |identity| identity.node_id);
@@ -89,19 +112,19 @@ impl Mailbox {
             let members = view.membership.iter().flat_map(|m| &m.members);
             let others = members.filter(|m| m.has_joined() && is_other(m.node_id));
             let others = others.map(|m| view.reach(Leader { id: m.node_id, addr: m.addr.clone() }));
-            let others: Vec<_> = others.map(|peer| self.view_of(peer, Command::Trouble)).collect();
+            let others: Vec<_> = others.map(|peer| self.view_of(peer, of_others.clone())).collect();
 
             let leader = leader.filter(|leader| leader.id != own);
-            let leader = async { self.view_of(leader?, Command::View).await };
+            let leader = async { self.view_of(leader?, of_leader).await };
             let groups = async {
                 let groups = self.replica.operations()?;
-                groups.execute(OnGroups::Summary, GROUPS_TIMEOUT).await.ok().map(Verbatim)
+                groups.execute(of_groups, GROUPS_TIMEOUT).await.ok().map(Verbatim)
             };
             let (leader, others, groups) = tokio::join!(leader, join_all(others), groups);
 
-            let leader = if leader.is_some() { leader } else { self.view_as_leader().await };
+            let leader = if leader.is_some() { leader } else { self.view_as_leader(texts).await };
             let others = others.into_iter().flatten().collect();
-            let node = self.own_view(true);
+            let node = self.own_view(true, texts);
             json(&Overview { leader, others, node, words: words.to_vec(), groups })
         })
     }

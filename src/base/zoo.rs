@@ -46,6 +46,10 @@ const FAILOVER: &str = "failover=1 nodes=5 seconds=5 latency_us=400 disk_us=300 
 #[cfg(any(test, feature = "internal"))]
 const PIPELINES: &str = "pipelines=1 burst=4000 command_us=30000 transfer=3000 nodes=3 old=0";
 
+/// The knobs with which leaders lose the entries of lists that they have begun.
+#[cfg(any(test, feature = "internal"))]
+const LOST_LISTS: &str = "pipelines=1 burst=1000 command_us=30000 cut=2000 nodes=3 old=0";
+
 bugs! {
     // What leaves, and when.
     SendBeforeDurable "send-before-durable" "R2" Sim(100), "everything of a Ready leaves before its batch is durable";
@@ -75,6 +79,7 @@ bugs! {
     TickAlways "tick-always" "R11" Lean(1500, "nodes=3 stall=3000 kill_leader=3000 snapshot_entries=4 trailing=0 cut=4000 disk_us=30000 join=3000 remove=4000 spares=3"), "a node campaigns while its disk holds up what it knows";
 
     ClockUnchecked "clock-unchecked" "R29" Lean(200, "wrong_clock=1 old=0"), "a leader stamps its own clock, however wrong";
+    OldClocksTrusted "old-clocks-trusted" "R29" Lean(100, "freezes=1 pause=3000 wrong_clock=0 nodes=3"), "a leader stamps commands by the reports from before a stall";
 
     // Timers.
     WakeOnlyByCalls "wake-only-by-calls" "R38" Lean(100, "timers=1 old=0"), "a due deadline waits for the next command";
@@ -163,6 +168,7 @@ bugs! {
     StaleHint "stale-hint" "I15" Sim(100), "a node names the first leader that it heard of for ever";
     RoleUntold "role-untold" "I15" Sim(100), "a node that comes to lead goes on refusing requests";
     ListGoesLast "list-goes-last" "R69" Lean(300, PIPELINES), "a long list moves behind the later lists of its caller";
+    RestOfListOvertakes "rest-of-list-overtakes" "R14" Lean(1000, LOST_LISTS), "a former leader forwards the rest of a list before it knows the outcome of its beginning";
     DroppedForgotten "dropped-forgotten" "R69" Lean(300, PIPELINES), "a follower forgets a command as soon as its future is dropped";
     ShedAppended "shed-appended" "R69" Lean(300, "nodes=3 command_us=20000 burst=2000 transfer=4000 disk_us=30000"), "an overloaded leader also refuses late commands that are in its log";
     AnswersSwapped "answers-swapped" "R14" Sim(500), "the answers of a packed entry go to its proposers in the wrong order";
@@ -214,6 +220,7 @@ bugs! {
     ReplayUnchecked "replay-unchecked" "R57" Sim(300), "a replay is not compared with the replies of the last run";
     ReplayServed "replay-served" "R77" Deploys(100), "a replica serves although its new program has changed a replay";
     UpgradesOutvote "upgrades-outvote" "R77" Deploys(100), "upgraded members that follow another rule outvote the old one";
+    StateUnchecked "state-unchecked" "R57" Deploys(100), "a replay is not compared with the state that the last stop has kept";
     FieldsIgnored "fields-ignored" "R77" Deploys(100), "a Store drops a field that holds a value, without consent";
     MinorityServes "minority-serves" "R49" Deploys(100), "a replica that differs from a quorum keeps answering";
     BoundForwarded "bound-forwarded" "R78" Leaders(100), "a deposed leader sends the command of its task to its successor";

@@ -22,6 +22,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -73,7 +74,7 @@ impl Calls {
         let mut progress = Progress {
             replies: Vec::with_capacity(commands.len()),
             links: VecDeque::new(),
-            window: FIRST_WINDOW,
+            window: self.nodes.window.load(Relaxed).max(FIRST_WINDOW),
         };
 
         let mut calls = self.current();
@@ -208,6 +209,10 @@ impl Progress {
         let result = self.send_chain(&calls.rest(began), &node, commands).await;
         if self.window > 0 {
             self.window = SHORTEST.max(2 * (self.replies.len() - before));
+        }
+        match result {
+            Some(()) => _ = calls.nodes.window.fetch_max(self.window, Relaxed),
+            None => calls.nodes.window.store(0, Relaxed),
         }
         result
     }

@@ -12,6 +12,7 @@ use tonic::{Code, Status};
 
 use super::wire::{self, failure::Kind};
 use crate::error::Error;
+use crate::error::legacy::KEY_DISPUTED;
 use crate::status::Cause;
 use crate::store::feed::Missed;
 use crate::store::idempotency::horizon::KEY_FORGOTTEN;
@@ -128,6 +129,11 @@ fn describe(error: Error) -> (Kind, String, [u64; 3]) {
 }
 
 impl Failure {
+    /// Whether the command may still be in the log of a leader. One with a disputed key is decided.
+    pub(super) fn is_in_doubt(&self) -> bool {
+        matches!(self, Self::Error(Error::Unknown { reason }) if reason != KEY_DISPUTED)
+    }
+
     /// None if the status does not come from the service.
     pub(super) fn of(status: &Status) -> Option<Self> {
         let bytes = status.metadata().get_bin(TRAILER)?.to_bytes().ok()?;
@@ -143,6 +149,10 @@ impl Failure {
                 return Some(Self::Applied(error, index));
             }
             Kind::Rejected => return Some(Self::Applied(Error::Rejected(reason), index)),
+            // Every retry would get the same answer.
+            Kind::Unknown if reason == KEY_DISPUTED => {
+                return Some(Self::Applied(Error::Unknown { reason }, index));
+            }
             Kind::ReplyLost => return Some(Self::Applied(Error::ReplyLost { reason }, index)),
             Kind::KeyExpired => return Some(Self::KeyExpired(index)),
             Kind::Missed if node != 0 => {

@@ -262,6 +262,12 @@ pub struct Config {
     /// commands back until then. A program with a lower version than that of the cluster is
     /// refused. Default 0.
     pub program_version: u32,
+    /// The highest program version that this node lets its cluster use. While one member holds the
+    /// version back, all nodes can run the new program under the old rules, and the old program can
+    /// still come back. Migrations with a higher number wait too, except for the first one of a
+    /// database. A value below the version of the cluster only keeps that version from rising. The manual has
+    /// [the procedure](crate::manual::changing#complete-a-rollout-yourself). Default: no limit.
+    pub max_program_version: Option<u32>,
     /// Seed of the election timeouts, to repeat a run. Default: random.
     pub seed: Option<u64>,
 }
@@ -309,6 +315,7 @@ impl Default for Config {
             skip_apply: Vec::new(),
             max_protocol: None,
             program_version: 0,
+            max_program_version: None,
             seed: None,
         }
     }
@@ -356,6 +363,11 @@ impl Config {
     /// The largest message in bytes that this node accepts or sends.
     pub(crate) fn largest_message(&self) -> u64 {
         self.message_size().max(ALWAYS_ACCEPTED)
+    }
+
+    /// The program version that this node offers to a cluster that has reached `agreed`.
+    pub(crate) fn offered_version(&self, agreed: u32) -> u32 {
+        self.program_version.min(self.max_program_version.map_or(u32::MAX, |cap| cap.max(agreed)))
     }
 
     /// The highest protocol version that this node allows its cluster to use.

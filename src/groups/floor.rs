@@ -32,6 +32,7 @@ use crate::error::{Error, Outcome, Result};
 use crate::offline::numbering::{self, PAUSE, await_clock_above};
 use crate::storage::log::shared::GroupId;
 use crate::store::cursor::Date;
+use crate::store::feed::Feed;
 use crate::types::{ClusterId, SnapshotMeta, Term};
 
 /// Restores share a floor for this many seconds, so that many groups need few pauses.
@@ -151,6 +152,13 @@ impl GroupsState {
     pub(super) fn date_of(&self, group: GroupId) -> Date {
         let term = self.catalogue.read().group(group).map_or(0, |entry| entry.term.max(1));
         Date::of(term)
+    }
+
+    /// Tells the feed of a replica the date of its group's cursors, if the catalogue has the group.
+    pub(super) fn date_feed(&self, group: GroupId, feed: &Feed) {
+        if let Date(date @ 1..) = self.date_of(group) {
+            feed.dated(date.into());
+        }
     }
 
     /// Records the term with which a group continues from one replica.

@@ -17,7 +17,7 @@ use slog::debug;
 use tokio::time::sleep;
 
 use super::catalogue::propose;
-use super::shared::{GroupsState, Settings};
+use super::shared::GroupsState;
 use super::survey::{self, PATIENCE, Question};
 use crate::base::protocol::FLOOR;
 use crate::consensus::multi_raft::catalogue::Catalogue;
@@ -35,16 +35,20 @@ const RAISED_AT_ONCE: usize = 250;
 /// learns of that about this many heartbeats after the catalogue lists the node.
 const LOADING_HEARTBEATS: u32 = 4;
 
-impl Settings {
-    /// The kinds that this node has registered, each with its last migration.
-    pub(super) fn program(&self) -> Program {
-        let kinds =
-            self.kinds.iter().map(|(kind, opener)| (kind.clone(), opener.program_version()));
-        Program { kinds: kinds.collect() }
-    }
-}
-
 impl GroupsState {
+    /// The kinds that this node has registered, each with the last migration that it offers.
+    /// `Config::max_program_version` holds back neither the first one nor one that is agreed.
+    pub(super) fn program(&self, catalogue: &Catalogue) -> Option<Program> {
+        let cap = self.config.max_program_version.unwrap_or(u32::MAX);
+        let kinds = self.settings.get()?.kinds.iter().map(|(kind, opener)| {
+            let limit = catalogue.agreed().get(kind).map_or(cap, |agreed| cap.max(*agreed));
+            let all = opener.migrations();
+            let offered = all.iter().rfind(|number| **number <= limit).or(all.first());
+            (kind.clone(), offered.copied().unwrap_or(0))
+        });
+        Some(Program { kinds: kinds.collect() })
+    }
+
     /// Whether an agreement needs the answer of this node. A silent node that has never reported
     /// its zone or its program is left out, because it may never run.
     fn must_answer(&self, node: &NodeRecord) -> bool {
@@ -54,7 +58,7 @@ impl GroupsState {
     /// Whether the catalogue lists the local node, but not the program that the node runs now.
     pub(super) fn is_unrecorded(&self, catalogue: &Catalogue) -> bool {
         let node = self.node();
-        let own_program = self.settings.get().map(Settings::program);
+        let own_program = self.program(catalogue);
         catalogue.is_member(node) && catalogue.program_of(node) != own_program.as_ref()
     }
 
@@ -128,7 +132,7 @@ impl GroupsState {
 
     /// Whether this program has a version, and the cluster has neither one nor ever had a group.
     fn lacks_first_version(&self) -> bool {
-        self.config.program_version > 0
+        self.config.offered_version(0) > 0
             && self.root.replica.status.borrow().program_version == 0
             && self.catalogue.read().last_group() == 0
     }
@@ -208,7 +212,11 @@ pub(super) async fn record(shared: &GroupsState) -> Infallible {
     // If a kind has migrations, group 0 gets the version of the SQLite library. Only the kinds in
     // SQLite have migrations.
     #[cfg(feature = "sqlite")]
-    if shared.settings.get().is_some_and(|all| all.program().kinds.values().any(|last| *last > 0)) {
+    if shared
+        .settings
+        .get()
+        .is_some_and(|all| all.kinds.values().any(|kind| kind.program_version() > 0))
+    {
         let database = Database { sqlite: crate::state::sqlite::version(), ..Database::default() };
         shared.root.replica.inbox.complete(Event::Database(database));
     }

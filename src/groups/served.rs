@@ -17,13 +17,13 @@ pub(crate) use super::names::of_shard as shard_name;
 use super::{Group, Groups, Kind, Raw, invalid, names};
 use crate::base::lock::lock;
 use crate::call::reply::clock::{self, Time};
+use crate::consensus::node::envelope::KeyUse;
 use crate::error::{Error, Result};
 use crate::mailbox::{Answer, Consistency};
 use crate::state::typed::remote::Encoded;
 use crate::state::typed::served::ValueTypes;
 use crate::storage::log::shared::GroupId;
 use crate::store::cursor::{Cursor, Date};
-use crate::types::Index;
 
 /// A kind that clients may call, whatever the type of its state.
 pub(crate) struct ServedKind {
@@ -163,10 +163,10 @@ impl ServedGroup {
     pub(crate) async fn propose(
         &self,
         key: &[u8],
-        since: Index,
+        used: KeyUse,
         command: Encoded,
     ) -> Result<Answer> {
-        self.0.propose(Some((key, since)), command).await
+        self.0.propose(Some((key, used)), command).await
     }
 
     /// Answers a query. Without one, it returns only an index.

@@ -31,10 +31,13 @@ impl Mailbox {
     /// applied in this order, whichever node is called. Commands of other calls may come between
     /// them.
     ///
-    /// To keep their order, they are sent once: if the leader fails, the outcome of some may be
-    /// unknown. Commands that were not sent by then fail with `Dropped`. One deadline holds for the
-    /// whole call. If the Store cannot apply all commands by then, the rest of the list fails with
-    /// `Overloaded`.
+    /// If the leader fails, the list continues under the next one, like a single command. One
+    /// deadline holds for the whole call. If the Store cannot apply all commands by then, the rest of
+    /// the list fails with `Overloaded`. After an unknown outcome, commands that were not sent yet
+    /// fail with `Dropped`.
+    ///
+    /// While the cluster uses protocol version 8, a list is sent only once, so the failure of a
+    /// leader can leave outcomes unknown.
     pub async fn propose_many<M: Into<Bytes>>(
         &self,
         messages: impl IntoIterator<Item = M>,
@@ -145,13 +148,9 @@ impl<'a> InOrder<'a> {
             }
             match admit(data) {
                 Ok((reply, waiter)) => {
-                    proposals.push(Proposal {
-                        data: data.clone(),
-                        keyed: false,
-                        reply,
-                        again: Again::Never,
-                        deadline: self.deadline,
-                    });
+                    let proposal =
+                        Proposal::new(data.clone(), reply, Again::Allowed, self.deadline);
+                    proposals.push(Proposal { is_resumable: true, ..proposal });
                     waiters.push(Ok(waiter));
                 }
                 // The rest is sent once these commands are answered, which frees their permits.

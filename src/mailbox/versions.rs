@@ -74,14 +74,27 @@ impl Mailbox {
                 Ok(_) => {
                     Ok(self.timeout.saturating_sub(Time::now().saturating_duration_since(begin)))
                 }
-                Err(Error::Timeout) => Err(Error::not_ready(format!(
-                    "the command needs version {program} of the program \
-                         (Config::program_version) on every member, and some run version {}",
-                    self.replica.status.borrow().program_version
-                ))),
+                Err(Error::Timeout) => Err(self.lacks_program(program)),
                 Err(error) => Err(error),
             }
         })
+    }
+
+    fn lacks_program(&self, program: u32) -> Error {
+        let agreed = self.replica.status.borrow().program_version;
+        let why = match self.replica.config.max_program_version.filter(|cap| *cap < program) {
+            Some(cap) => format!(
+                "Config::max_program_version is {cap} on this node: remove that setting on every \
+                 node to complete the rollout"
+            ),
+            None => format!(
+                "some run version {agreed}, or Config::max_program_version holds them at it"
+            ),
+        };
+        Error::not_ready(format!(
+            "the command needs version {program} of the program (Config::program_version) on every \
+             member, and {why}"
+        ))
     }
 
     /// Waits until the cluster can restore a backup of this protocol version. A member that cannot

@@ -70,7 +70,7 @@ pub(crate) fn read(
             "advice" => advice);
     }
 
-    let origin = Origin::read(&boot, notes, undo_copy, &scope.config.skip_apply)?;
+    let origin = Origin::read(&boot, notes, undo_copy, &scope.config)?;
     Ok((boot, storage, origin))
 }
 

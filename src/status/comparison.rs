@@ -223,6 +223,18 @@ pub(crate) struct Replicas {
     pub(crate) restored_at: Index,
     /// The release of this node and, on a leader, of each member that reports its release.
     pub(crate) releases: Vec<(NodeId, Release)>,
+    pub(crate) copy_at_stop: CopyAtStop,
+}
+
+/// What a graceful stop does with the copy of a state in memory (R57).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum CopyAtStop {
+    /// The earlier copy may be the right state, and this one may not.
+    #[default]
+    Stays,
+    /// This replica differs from its peers, so another replay may differ from it, too.
+    Goes,
+    IsRenewed,
 }
 
 impl Replicas {

@@ -9,6 +9,7 @@ pub(crate) mod comparison;
 pub(crate) mod fitness;
 pub(crate) mod gate;
 pub(crate) mod health;
+pub(crate) mod public;
 pub(crate) mod quorum;
 mod remedy;
 mod report;
@@ -239,6 +240,8 @@ pub struct Status {
     /// Every member runs this version of your program, or a newer one: see
     /// [`Config::program_version`](crate::Config::program_version).
     pub program_version: u32,
+    /// [`Config::max_program_version`](crate::Config::max_program_version) of this node.
+    pub max_program_version: Option<u32>,
     /// Whether any command with an idempotency key has been committed
     /// ([`Mailbox::propose_once`](crate::Mailbox::propose_once)). If so, every member keeps the
     /// replies to such commands.

@@ -75,6 +75,10 @@ commands! {
         View = "view",
         /// Answers with its view if it has a problem, otherwise with null.
         Trouble = "trouble",
+        /// As `View`, without the texts of the program's errors. Release 0.9 does not know it.
+        PublicView = "public-view",
+        /// The same for `Trouble`.
+        PublicTrouble = "public-trouble",
         /// Answers with an [`Overview`](crate::admin::wire::Overview).
         Overview = "overview",
         /// Answers with the reason why the node must not stop, as plain text; empty if it may. With
@@ -181,6 +185,8 @@ commands! {
     enum OnGroups {
         /// Answers with a [`Summary`](crate::admin::wire::Summary).
         Summary = "summary",
+        /// The same, without the texts of the program's errors.
+        PublicSummary = "public-summary",
         /// Answers with a [`Page`](crate::admin::wire::Page).
         List(which: Selection, limit: u64, after: Name) = "list",
         /// Answers with a [`GroupStatus`](crate::admin::wire::GroupStatus).
@@ -258,6 +264,10 @@ impl Command {
         use OnGroups::{CatchUp, Group, IsDeleted, Left, List, LongestLog, Newer, Plan, Summary};
         use OnRestore::{IsDone, Last};
         matches!(self, Self::View | Self::Trouble | Self::Overview)
+            || matches!(
+                self,
+                Self::PublicView | Self::PublicTrouble | Self::Groups(_, OnGroups::PublicSummary)
+            )
             || matches!(self, Self::Groups(_, OnGroups::Restoring(Last | IsDone(_))))
             || matches!(self, Self::Groups(_, Summary | List(..) | Group(_) | Plan | Newer))
             || matches!(self, Self::Groups(_, LongestLog(_) | CatchUp | IsDeleted(_) | Left(_)))

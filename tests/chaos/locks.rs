@@ -55,11 +55,12 @@ struct Lockctl<'a> {
 /// If a call fails, a value is lost, or a lock, lease or token misbehaves.
 pub(crate) async fn run(old: &Path, new: &Path, dir: &Path, seed: u64) -> Result<String, Failure> {
     let (nodes, book) = (free_addrs(NODES as usize)?, Book::default());
-    let flags = |place: &Place, version: Option<u64>| {
+    let flags = |place: &Place, program: &Path, version: Option<u64>| {
         let mut raft: Value = serde_json::from_str(SETTINGS)?;
         (raft["data_dir"], raft["max_protocol"]) = (json!(place.data), json!(version));
         // The version of the old program, without which it could not start again.
-        raft["program_version"] = json!(1);
+        // The old binary lacks the cap, and the new one sets its own version.
+        raft[if program == old { "program_version" } else { "max_program_version" }] = json!(1);
         let listen = [&place.listen, &nodes[place.id as usize - 1], &place.http];
         let all = json!({ "id": place.id, "listen": listen, "nodes": place.peers, "raft": raft });
         let file = place.data.with_extension("json");

@@ -67,7 +67,7 @@ pub(crate) fn in_namespaces(nodes: u64, program: &Program, dir: &Path) -> Result
     let (places, kind) = ((1..=nodes).map(place).collect(), Kind::Namespaces(spaces));
     let cluster = Cluster::new(places, program, dir, kind, Pids::default(), SETTINGS)?;
     // The addresses are not on loopback, but only the nodes and this program can reach them.
-    Ok(cluster.with_flag("--insecure").with_flag("--admin-routes").with_mixed_runtimes())
+    Ok(cluster.with_flag("--insecure").with_mixed_runtimes())
 }
 
 /// Nodes on loopback without proxies. `elsewhere` moves the data directory of one node.

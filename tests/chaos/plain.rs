@@ -58,7 +58,15 @@ async fn run_one(count: usize, program: &Path, dir: &Path, mut rng: Rng) -> Resu
         let (own, http) = (&raft[id - 1], &http[id - 1]);
         let mut command = Command::new(program);
         command.current_dir(dir).stderr(File::create(dir.join(format!("{id}.log")))?);
-        command.args(["--id", &id.to_string(), "--raft-laddr", own, "--web-server", http]);
+        command.args([
+            "--admin-routes",
+            "--id",
+            &id.to_string(),
+            "--raft-laddr",
+            own,
+            "--web-server",
+            http,
+        ]);
         command.arg("--peer-addr").args(raft.iter().filter(|addr| *addr != own));
         nodes.push(Node { id, process: Process::start(&mut command)?, client: Client::new(http) });
         sleep(Duration::from_millis(rng.below(gap + 1))).await;

@@ -32,6 +32,8 @@ impl Recipe {
         words.extend(["setpriv", "--pdeathsig", "KILL", "--"].map(str::to_owned));
         let mut command = Command::new(&words[0]);
         command.args(&words[1..]).arg(&self.program).args(&self.args).args(&self.flags);
+        // Not the flag, which the examples of earlier releases lack.
+        command.env("ADMIN_ROUTES", "true");
         Process::start(command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log))
     }
 }

@@ -58,7 +58,7 @@ fn values(row: &str) -> impl Iterator<Item = &str> {
 /// # Errors
 /// If a call takes too long, a row changes, replicas differ, or new tokens repeat or fall.
 pub(crate) async fn run(old: &Path, new: &Path, dir: &Path, seed: u64) -> Result<String, Failure> {
-    let flags = |_: &Place, version: Option<u64>| {
+    let flags = |_: &Place, _: &Path, version: Option<u64>| {
         Ok(Vec::from_iter(version.map(|version| format!("--max-protocol={version}"))))
     };
     let cluster = places::with_settings(NODES, &Program::example(old), dir, SETTINGS)?;

@@ -29,8 +29,8 @@ pub(crate) const SETTINGS: &str = r#"{
     "log_segment_size": "256KiB", "admin_without_tls": true
 }"#;
 
-/// Returns the flags of a node that may use at most this protocol version.
-type Flags<'a> = &'a dyn Fn(&Place, Option<u64>) -> Result<Vec<String>, Failure>;
+/// Returns the flags of a node that runs this program, and may use at most this protocol version.
+type Flags<'a> = &'a dyn Fn(&Place, &Path, Option<u64>) -> Result<Vec<String>, Failure>;
 
 /// An upgrade in progress.
 pub(crate) struct Roll<'a> {
@@ -136,7 +136,7 @@ impl<'a> Roll<'a> {
     fn start_node(&mut self, id: u64, program: &Path) -> Result<(), Failure> {
         // The way back to a release with the same version must need no setting.
         let limit = self.version.filter(|version| *version < PROTOCOL.into());
-        let flags = (self.flags)(&self.cluster.node(id)?.place, limit)?;
+        let flags = (self.flags)(&self.cluster.node(id)?.place, program, limit)?;
         self.cluster.equip(id, program, &flags.iter().map(String::as_str).collect::<Vec<_>>())?;
         self.cluster.start(id)
     }

@@ -59,7 +59,7 @@ fn amount(tenant: u64) -> u64 {
 /// # Errors
 /// If a call takes too long, a write is lost or repeated, or the groups do not sleep.
 pub(crate) async fn run(old: &Path, new: &Path, dir: &Path, seed: u64) -> Result<String, Failure> {
-    let flags = |_: &Place, version: Option<u64>| {
+    let flags = |_: &Place, _: &Path, version: Option<u64>| {
         let limit = version.map(|version| format!("--max-protocol={version}"));
         Ok(limit.into_iter().chain(["--compare-every=5s".to_owned()]).collect())
     };

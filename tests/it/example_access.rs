@@ -12,13 +12,12 @@ use tonic::codegen::Service;
 use access::Access;
 
 const LOCAL: &str = "127.0.0.1:8001";
-const EVERYWHERE: &str = "0.0.0.0:8001";
 
-/// Whether a server at `addr` serves a request such as `POST /kv`.
-async fn serves(addr: &str, admin_routes: bool, line: &str, headers: &[(&str, &str)]) -> bool {
+/// Whether a server serves a request such as `POST /kv`.
+async fn serves(admin_routes: bool, line: &str, headers: &[(&str, &str)]) -> bool {
     let public = Router::new().route("/", get(async || ())).route("/kv", any(async || ()));
     let admin = Router::new().route("/backup", any(async || ()));
-    let mut routes = Access { admin_routes }.routes(Some(addr), public, admin);
+    let mut routes = Access { admin_routes }.routes(public, admin);
 
     let (method, path) = line.split_once(' ').unwrap();
     let request = Request::builder().method(method).uri(path);
@@ -30,19 +29,11 @@ async fn serves(addr: &str, admin_routes: bool, line: &str, headers: &[(&str, &s
 }
 
 #[simulated]
-async fn admin_routes_need_loopback_or_their_flag() {
-    for (addr, host, is_local) in [
-        (LOCAL, LOCAL, true),
-        (LOCAL, "localhost:8001", true),
-        ("[::1]:8001", "[::1]:8001", true),
-        (LOCAL, "page.test:8001", false),
-        (EVERYWHERE, LOCAL, false),
-    ] {
-        let headers = [("host", host)];
-        assert_eq!(serves(addr, false, "GET /backup", &headers).await, is_local, "{addr} {host}");
-        assert!(serves(addr, true, "GET /backup", &headers).await);
-        assert!(serves(addr, false, "POST /kv", &headers).await);
-    }
+async fn admin_routes_need_their_flag_also_on_loopback() {
+    let headers = [("host", LOCAL)];
+    assert!(!serves(false, "GET /backup", &headers).await);
+    assert!(serves(true, "GET /backup", &headers).await);
+    assert!(serves(false, "POST /kv", &headers).await);
 }
 
 #[simulated]
@@ -58,8 +49,8 @@ async fn another_site_reaches_only_the_status_page() {
     ] {
         let headers = [("host", LOCAL), header];
         for line in ["POST /kv", "GET /kv", "GET /backup", "PUT /backup"] {
-            assert_eq!(serves(LOCAL, true, line, &headers).await, is_own, "{line} {header:?}");
+            assert_eq!(serves(true, line, &headers).await, is_own, "{line} {header:?}");
         }
-        assert!(serves(LOCAL, true, "GET /", &headers).await);
+        assert!(serves(true, "GET /", &headers).await);
     }
 }

@@ -44,3 +44,28 @@ async fn r40_no_election_waits_for_the_timeout_when_processes_start_and_exit() {
     // The last node to shut down would wait an election timeout for a successor.
     crash_all(nodes).await;
 }
+
+#[real(sockets, multi_thread)]
+async fn r14_lists_survive_the_death_of_the_leader_in_their_order() {
+    let root = tempfile::tempdir().unwrap();
+    let mut nodes = start(&vec![ANY_PORT.to_owned(); 3], root.path()).await;
+    nodes[0].until(|status| status.protocol >= 9).await;
+    let leader = nodes[0].status().await.unwrap().leader_id;
+    let leader = nodes.remove(leader as usize - 1);
+
+    let lists = async {
+        let mut counts = Vec::new();
+        for _ in 0..20 {
+            let answers = nodes[0].propose_many(vec!["a"; 50]).await;
+            counts.extend(answers.iter().map(|answer| number(answer.as_ref().unwrap())));
+        }
+        counts
+    };
+    let death = async {
+        leader.count().await;
+        leader.crash().await;
+    };
+    let (counts, ()) = tokio::join!(lists, death);
+    assert_eq!(counts, Vec::from_iter(1..=1000));
+    crash_all(nodes).await;
+}

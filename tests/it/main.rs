@@ -10,6 +10,7 @@ mod basics;
 mod bootstrap;
 mod bound;
 mod calls;
+mod capped;
 mod changing;
 mod client;
 mod common_name;

@@ -171,6 +171,37 @@ async fn r81_the_client_of_a_group_misses_changes_after_its_recovery() {
     recover_a_group(true).await;
 }
 
+#[real(sockets, multi_thread)]
+async fn r81_a_group_misses_the_cursor_of_its_namesake_in_a_lost_cluster() {
+    let root = tempfile::tempdir().unwrap();
+    let host = |disk: &str| {
+        let mut node = Groups::new(ANY_PORT, logger(), on_disk(root.path().join(disk))).unwrap();
+        node.mailbox().keep_changes();
+        let kind = node.typed("k", |_| Stamps::default());
+        (node, kind)
+    };
+    let backup = root.path().join("backup");
+    let (node, kind) = host("lost");
+    let program = async {
+        let group = kind.open("a").await?;
+        write(&group, 1).await;
+        group.mailbox()?.backup(std::fs::File::create(&backup).unwrap()).await?;
+        write(&group, NEW_WRITES).await;
+        raftline::Result::Ok(stored(&group).await)
+    };
+    let lost = node.start_with(1, [""; 0], program).await.unwrap();
+
+    let (node, kind) = host("new");
+    let program = async {
+        kind.open("a").await?.propose(0).await?;
+        let group = kind.restore_foreign("a", &backup).await?;
+        write(&group, 2 * NEW_WRITES).await;
+        assert_starts_over(&group, &[lost]).await;
+        raftline::Result::Ok(())
+    };
+    node.start_with(1, [""; 0], program).await.unwrap();
+}
+
 #[simulated(multi_thread)]
 async fn r81_a_cursor_of_a_lost_cluster_is_missed_after_a_foreign_restore() {
     let root = tempfile::tempdir().unwrap();

@@ -9,6 +9,7 @@ use std::task::{Context, Poll};
 use tonic::codegen::http::{HeaderValue, Request, Response, header};
 use tonic::codegen::{BoxFuture, Service};
 
+use super::overview::Texts;
 use crate::mailbox::Mailbox;
 
 const PAGE: &str = include_str!("page.html");
@@ -51,7 +52,7 @@ impl StatusPage {
         if !query.split('&').any(|part| part == "json") {
             return ("text/html; charset=utf-8", PAGE.to_owned());
         }
-        ("application/json", self.mailbox.overview(&self.words).await)
+        ("application/json", self.mailbox.overview(&self.words, Texts::Public).await)
     }
 }
 

@@ -142,6 +142,15 @@ pub(crate) const BARE_DIGESTS: u32 = 9;
 /// is compared with the version of the cluster.
 pub(crate) const WAKE_REPORTS: u32 = 9;
 
+/// The first protocol version in which every leader keeps the order of a list that is sent again
+/// (R14). It is compared with the version of the cluster.
+pub(crate) const RESUMABLE_LISTS: u32 = 9;
+
+/// The first protocol version in which the key of a client has a hash of its name (R39). It is
+/// compared with the version of the cluster.
+#[cfg(feature = "client")]
+pub(crate) const NAMED_KEYS: u32 = 9;
+
 /// The first release that reads version 1, version 2, and so on. Not every release adds a version.
 const RELEASES: [Release; NEWEST as usize] = [
     Release(0x0001_0000),

@@ -54,6 +54,11 @@ pub(crate) fn status(overview: &Overview) -> String {
     let mut lines = vec![format!(
         "cluster {cluster}, term {term}, commit {commit}, protocol version {protocol}, program version {program}"
     )];
+    if let Some((id, cap)) =
+        views(overview).find_map(|v| Some((v.status.id, v.status.max_program_version?)))
+    {
+        lines.push(format!("max_program_version is {cap} on node {id}"));
+    }
 
     // Every node with a replica of an unhealthy group reports that group. To avoid repetition,
     // `levels` holds the health levels at which such a report was shown. A further node at one of

@@ -56,6 +56,10 @@ struct State {
     waker: Option<Waker>,
     /// Counts all commands of the batch against the limits on requests in flight.
     permit: Option<Permit>,
+    /// The errors after which no later command may be appended.
+    is_end: Option<fn(&Error) -> bool>,
+    /// The place of the first command with such an error.
+    end: Option<usize>,
 }
 
 /// Creates `count` replies and their waiter. The caller must take all of the replies.
@@ -86,6 +90,15 @@ impl<T> Batch<T> {
             answer.unwrap_or_else(|| Err(unanswered(self.fates[place].load(Ordering::Acquire))));
 
         let mut state = lock(&self.state);
+        if let Err(error) = &answer
+            && state.is_end.is_some_and(|is_end| is_end(error))
+            && state.end.is_none_or(|end| place < end)
+        {
+            let end = state.end.replace(place).unwrap_or(self.fates.len());
+            for fate in self.fates[place..end].iter().rev() {
+                change(fate, WAITING, ABANDONED);
+            }
+        }
         let State { outcomes, buffer, .. } = &mut *state;
         // The list is empty if the waiter has given up, because `give_up` takes the outcomes.
         if let Some(outcome) = outcomes.get_mut(place) {
@@ -110,6 +123,11 @@ impl<T> BatchWaiter<T> {
         let mut state = lock(&self.0.state);
         // If all commands are answered already, the permit is dropped here.
         state.permit = (state.open > 0).then_some(permit);
+    }
+
+    /// Once a command has ended with such an error, [`Reply::begin`] fails for all later ones.
+    pub(crate) fn end_at(&self, is_end: fn(&Error) -> bool) {
+        lock(&self.0.state).is_end = Some(is_end);
     }
 
     /// Waits for all answers, without a time limit.
@@ -138,7 +156,7 @@ impl<T> BatchWaiter<T> {
 
     /// Whether any command was appended or passed on.
     pub(crate) fn has_begun(&self) -> bool {
-        self.0.fates.iter().any(|fate| fate.load(Ordering::Acquire) != WAITING)
+        self.0.fates.iter().any(|fate| !matches!(fate.load(Ordering::Acquire), WAITING | ABANDONED))
     }
 
     /// Returns the answers that have arrived. Every other command ends with `Timeout` if it will
@@ -149,7 +167,7 @@ impl<T> BatchWaiter<T> {
         // Begin with the last command, so that none is appended behind one that has timed out.
         for (outcome, fate) in unanswered.rev() {
             let error = match change(fate, WAITING, ABANDONED) {
-                WAITING => Error::Timeout,
+                WAITING | ABANDONED => Error::Timeout,
                 _ => Error::unknown(reason),
             };
             *outcome = (self.0.encode)(Err(error), &mut BytesMut::new());

@@ -21,6 +21,7 @@ mod probe;
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
@@ -160,6 +161,8 @@ pub(super) struct Nodes {
     pub(super) index: KnownIndex,
     /// The known index of each group, if the nodes run many.
     pub(super) indices: Indices,
+    /// The longest chain that `propose_many` has earned since a chain last broke.
+    pub(super) window: AtomicUsize,
     /// Until when commands, and queries, are sent without batches, because a batch was refused.
     command_pause: Pause,
     query_pause: Pause,
@@ -204,6 +207,7 @@ impl Nodes {
             permits: Permits::new(),
             index: KnownIndex::default(),
             indices: Indices::default(),
+            window: AtomicUsize::new(0),
             command_pause: Pause::default(),
             query_pause: Pause::default(),
             known: Mutex::default(),

@@ -7,12 +7,14 @@
 //! Invariant: only an `Ok` of the callback admits a call, never a panic or a timeout.
 
 use std::fmt;
+use std::num::NonZeroU32;
 use std::panic::{AssertUnwindSafe, RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, stream};
+use sha2::{Digest as _, Sha256};
 use slog::warn;
 use tokio::time::{Instant, timeout_at};
 use tonic::codegen::BoxStream;
@@ -21,11 +23,16 @@ use tonic::{Request, Status};
 
 use super::ServeOptions;
 use super::limits::{Call, Limits};
+use crate::base::protocol::NAMED_KEYS;
 use crate::base::text::one_line;
 use crate::client::failure::Failure;
+use crate::client::wire::ProposeRequest;
+use crate::consensus::node::envelope::KeyUse;
 use crate::error::{Error, Result};
+use crate::store::digest::first_word;
 use crate::store::panic_text;
 use crate::transport::grpc::outside::ClientIdentity;
+use crate::types::generated_key::is_generated;
 
 /// An open watch is authorized again after this long.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -81,11 +88,28 @@ impl ClientCall {
     /// The verified name of the caller: that of its secret, or the common name of its certificate.
     /// `None` without TLS, or unless the certificate has exactly one.
     pub fn name(&self) -> Option<&str> {
-        match self.identity.as_ref()?.common_names.as_slice() {
-            [name] => Some(name),
-            _ => None,
-        }
+        name_in(self.identity.as_ref()?)
     }
+}
+
+fn name_in(identity: &ClientIdentity) -> Option<&str> {
+    match identity.common_names.as_slice() {
+        [name] => Some(name),
+        _ => None,
+    }
+}
+
+/// What the log keeps with the key of this command. Nobody can guess a generated key, so only one
+/// that the caller has chosen gets its name (R39).
+pub(super) fn key_use(call: &Call, request: &ProposeRequest) -> KeyUse {
+    let protocol =
+        || call.limits.mailbox.replica.view().membership.as_ref().map_or(0, |m| m.protocol);
+    let name = call.peer.identity.as_deref().and_then(name_in);
+    let name = name.filter(|_| !is_generated(&request.key) && protocol() >= NAMED_KEYS);
+    let hash = |name| {
+        NonZeroU32::new(first_word(Sha256::new_with_prefix(name)) as u32).unwrap_or(NonZeroU32::MIN)
+    };
+    KeyUse { since: request.since, name: name.map(hash) }
 }
 
 /// Omits the metadata, which may hold secrets.

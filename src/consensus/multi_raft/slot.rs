@@ -50,6 +50,11 @@ pub(crate) trait Port: fmt::Debug + Send {
     /// As [`Port::collect`], but leaves the calls.
     fn collect_completions(&mut self, empty: &mut Input);
 
+    /// The wall clock in milliseconds, if it can have moved since the turn began.
+    fn wall_millis(&self) -> Option<u64> {
+        None
+    }
+
     /// The file of this snapshot, if it is small enough to be a record of the log.
     fn small_snapshot(&self, position: Position) -> Option<Bytes>;
 
@@ -247,6 +252,12 @@ impl Slot {
         }
 
         self.gather(common);
+        // The machine may have been frozen during this turn, and a call may be newer than that (R29).
+        if !common.input.requests.is_empty()
+            && let Some(clock) = self.port.wall_millis()
+        {
+            self.replica.node_mut().set_clock(common.pulses.uptime, clock);
+        }
         let batches = common.is_overloaded && common.may_defer() && !ticks;
         let applies = if batches { Applies::Batched } else { Applies::Now };
         let Common { input, buffers, effects, .. } = common;

@@ -10,7 +10,7 @@ use super::flow::lag::is_backlogged;
 use super::flow::{backpressure, probe_throttle};
 use super::health::vitals;
 use super::leadership::bridge;
-use super::membership::roll_call;
+use super::roll_call;
 use super::snapshots::{pins, stragglers};
 use super::validate::{self, GateView, Reject, Severity};
 use super::{Node, read_requests};
@@ -240,6 +240,7 @@ impl Node {
             return;
         }
         let m = &message.inner;
+        let mut echoed = None;
         match kind {
             // Backpressure: while the Store or the disk hangs, entries must not pile up (R19).
             MessageType::MsgAppend if !m.entries.is_empty() && is_backlogged(core) => return,
@@ -249,7 +250,7 @@ impl Node {
             }
             MessageType::MsgHeartbeat => inbound.limit_commit(core, &mut message),
             MessageType::MsgHeartbeatResponse => {
-                roll_call::on_response(core, reads, from, &m.context);
+                echoed = roll_call::on_response(core, reads, from, &m.context);
             }
             MessageType::MsgAppendResponse => {
                 probe_throttle::on_append_response(core.peers.entry(from), m);
@@ -285,7 +286,11 @@ impl Node {
         let report = message.vitals.take();
         inbound.step(core, message);
         let report = report.as_deref().map(|r| &r[..]);
-        self.vitals.receive(core, &mut self.comparer, from, kind, extra, report);
+        let clock = self.vitals.receive(core, &mut self.comparer, from, kind, extra, report);
+        if let Some(answer) = echoed.zip(clock) {
+            let newest = &mut core.peers.entry(from).echoed_clock;
+            *newest = answer.max(*newest);
+        }
     }
 
     /// Whether, right after startup, a leader may still send a newer snapshot. Restoring the local

@@ -21,13 +21,7 @@ fn with_retry() -> (Machine, Waiter<Applied>) {
     follower.start(&Config::default(), 7, None).unwrap();
     follower.push(heartbeat(2, 1));
     let (reply, waiter) = reply(None);
-    let proposal = Proposal {
-        data: "a".into(),
-        keyed: false,
-        reply,
-        again: Again::Allowed,
-        deadline: Deadline::UNKNOWN,
-    };
+    let proposal = Proposal::new("a".into(), reply, Again::Allowed, Deadline::UNKNOWN);
     follower.push(Event::Propose(proposal));
     assert_eq!(tried(&mut follower, Machine::step), [2]);
     (follower, waiter)

@@ -18,6 +18,7 @@ use futures::{Stream, TryStreamExt};
 
 use super::factory::InTypes;
 use crate::config::LONGEST_TIMEOUT;
+use crate::consensus::node::envelope::KeyUse;
 use crate::error::{Error, Result};
 use crate::mailbox::leading::Binding;
 use crate::mailbox::{Answer, Consistency, Mailbox};
@@ -159,8 +160,7 @@ impl<M: Queryable> Group<M> {
         command: M::Command,
     ) -> Result<M::Reply> {
         let command = encode_command::<M, MessagePack>(command, self.is_rolling_out())?;
-        // 0: the key has no `since`, so the command is never rejected for the age of its key.
-        let answer = self.target.propose(Some((key.as_ref(), 0)), command).await?;
+        let answer = self.target.propose(Some((key.as_ref(), KeyUse::default())), command).await?;
         decode_reply::<M, MessagePack>(&answer.data)
     }
 
@@ -282,7 +282,11 @@ impl Group<Raw> {
         key: impl AsRef<[u8]>,
         command: impl Into<Vec<u8>>,
     ) -> Result<Vec<u8>> {
-        Ok(self.target.propose(Some((key.as_ref(), 0)), Encoded::plain(command)).await?.data)
+        Ok(self
+            .target
+            .propose(Some((key.as_ref(), KeyUse::default())), Encoded::plain(command))
+            .await?
+            .data)
     }
 
     /// Returns the answer of `Store::query`, linearizably.

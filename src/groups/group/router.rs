@@ -1,8 +1,9 @@
 //! Calls of a group on a node that runs no replica of it.
 //!
 //! A command goes to the last known leader, and follows its hints. It has a sequence number in a
-//! session of this node, so a retry is applied once at most (R23). Commands that must keep their order
-//! have none, and are not sent again after an unknown outcome. A query goes to any replica.
+//! session of this node, so a retry is applied once at most (R23). Under protocol version 8, the
+//! commands of a list have none, and are not sent again after an unknown outcome. A query goes to
+//! any replica.
 //! A call that has had no effect by its deadline fails with the cause of its last refusal.
 //!
 //! `Target` also comes here if the local replica cannot serve. A *hint* is the leader that a
@@ -11,6 +12,7 @@
 
 use std::convert::Infallible;
 use std::future::pending;
+use std::mem;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -21,9 +23,10 @@ use super::answers::{fail, is_undecided, with_replies};
 use super::cause::Cause;
 use crate::base::lock::lock;
 use crate::base::pb::{self, response::Kind as Answer};
+use crate::base::protocol::RESUMABLE_LISTS;
 use crate::call::reply::{Reply, Waiter, clock, reply};
 use crate::consensus::multi_raft::node_of;
-use crate::consensus::node::envelope;
+use crate::consensus::node::envelope::{self, KeyUse};
 use crate::consensus::node::event::{Again, Applied, Freshness, Proposal};
 use crate::consensus::replica::forward::{self, commands, deadlines};
 use crate::consensus::replica::outcomes;
@@ -36,7 +39,7 @@ use crate::state::typed::remote::Replies;
 use crate::status::gate::{self, Sort};
 use crate::transport::wire::Frame;
 use crate::types::sessions::{Sender, SessionId};
-use crate::types::{Index, NodeId, RaftId};
+use crate::types::{NodeId, RaftId};
 
 /// Added to the raft id of a node in group 0, it is the origin of that node's session. No replica
 /// has such an id.
@@ -54,16 +57,16 @@ const MAX_UNDECIDED: u32 = 3;
 /// The most time that is set aside for the way to a node and back.
 const MAX_ROUND_TRIP: Duration = Duration::from_millis(500);
 
-/// The sequence number of a command in flight. Dropping it *settles* the number: the command is not
+/// The sequence numbers of commands in flight. Dropping them *settles* them: the commands are not
 /// sent again.
-struct SequenceNumber<'a> {
+struct SequenceNumbers<'a> {
     route: &'a Route,
-    value: u64,
+    first: u64,
 }
 
-impl Drop for SequenceNumber<'_> {
+impl Drop for SequenceNumbers<'_> {
     fn drop(&mut self) {
-        lock(&self.route.state).open.remove(&self.value);
+        lock(&self.route.state).open.remove(&self.first);
     }
 }
 
@@ -126,12 +129,14 @@ impl Route {
         Ok(reply(Some(self.admission.admit(size)?)))
     }
 
-    fn number(&self) -> SequenceNumber<'_> {
+    /// Gives these commands consecutive numbers.
+    fn number(&self, proposals: &mut [Proposal]) -> SequenceNumbers<'_> {
         let mut state = lock(&self.state);
-        state.last_number += 1;
-        let number = state.last_number;
-        state.open.insert(number);
-        SequenceNumber { route: self, value: number }
+        let first = state.last_number + 1;
+        state.open.insert(first);
+        state.last_number += proposals.len().max(1) as u64;
+        (first..).zip(proposals).for_each(|(number, p)| p.again = Again::Own(number));
+        SequenceNumbers { route: self, first }
     }
 
     /// The node to ask now. A silent node is asked, through a third node, only if a hint has named
@@ -179,16 +184,16 @@ impl Route {
 /// Proposes a command that needs this version of the program, and returns its reply.
 pub(super) async fn propose(
     target: &Target,
-    key: Option<(&[u8], Index)>,
+    key: Option<(&[u8], KeyUse)>,
     command: Bytes,
     program: u32,
 ) -> Result<Applied> {
     (target.check)(&command).map_err(Error::into_invalid)?;
-    let Some((key, since)) = key else {
+    let Some((key, used)) = key else {
         return propose_numbered(target, command, false, program).await.map_err(legacy::for_caller);
     };
 
-    let data = envelope::with_key(key, since, &command).map_err(Error::Invalid)?;
+    let data = envelope::with_key(key, used, &command).map_err(Error::Invalid)?;
     let began = clock::Time::now();
     let first = propose_numbered(target, data.clone(), true, program).await;
     let Err(Error::ReplyLost { .. }) = first else { return first.map_err(legacy::for_caller) };
@@ -212,12 +217,11 @@ async fn propose_numbered(
 ) -> Result<Applied> {
     let route = Route::of(target)?;
     let (reply, waiter) = route.admit(target, &data)?;
-    let number = route.number();
     let deadline = target.shared.hub.host.deadline(target.timeout);
-    let proposal = Proposal { data, keyed, reply, again: Again::Never, deadline };
+    let proposal = Proposal { keyed, ..Proposal::new(data, reply, Again::Allowed, deadline) };
 
     let cause = Cause::default();
-    let sending = send(target, (&route, &cause), Some(number.value), vec![proposal], program);
+    let sending = send(target, (&route, &cause), vec![proposal], program);
     let result = cause.explain(beside(sending, waiter.wait(target.timeout)).await);
     route.tally.metrics.proposal_ended(result.as_ref().err());
     result
@@ -244,7 +248,7 @@ pub(super) async fn propose_many(target: &Target, commands: &[Bytes], program: u
                 call.record(result);
             }
         };
-        beside(send(&rest, (&route, &cause), None, part.proposals, program), waiting).await;
+        beside(send(&rest, (&route, &cause), part.proposals, program), waiting).await;
     }
     call.outcomes
 }
@@ -258,11 +262,10 @@ async fn beside<T>(sending: impl Future<Output = ()>, waiting: impl Future<Outpu
     }
 }
 
-/// Sends proposals until their callers have answers: one with its sequence number, or many in order.
+/// Sends proposals until their callers have answers: a single one, or many in order.
 async fn send(
     target: &Target,
     (route, cause): (&Route, &Cause),
-    number: Option<u64>,
     mut proposals: Vec<Proposal>,
     program: u32,
 ) {
@@ -270,10 +273,19 @@ async fn send(
     let view = target.shared.hub.host.view();
     let Some((identity, (cluster, own))) = view.identity.zip(view.cluster()) else { return };
     let session = SessionId { origin: OF_NODE | own, start: identity.boot, token: shared.token };
+    let protocol = view.membership.as_ref().map_or(0, |nodes| nodes.protocol);
+    let is_list = proposals.first().is_some_and(|first| first.is_resumable);
+    let numbers = if is_list && protocol < RESUMABLE_LISTS {
+        proposals.iter_mut().for_each(Proposal::send_once);
+        None
+    } else {
+        Some(route.number(&mut proposals))
+    };
 
     let began = clock::Time::now();
     let mut followed_hint = false;
     let mut undecided = 0;
+    let mut sent = proposals.len();
     let mut attempts = Attempts::new(&shared.hub);
     while !proposals.is_empty() {
         let Ok(node) = route.choose(target) else {
@@ -282,12 +294,23 @@ async fn send(
 
         if let Some(node) = node {
             proposals.retain(|proposal| proposal.reply.begin());
-            let Some(first) = proposals.first_mut() else { return };
-            if let Some(number) = number {
+            if proposals.is_empty() {
+                return;
+            }
+            // A late response fits only an attempt with the same commands.
+            if mem::replace(&mut sent, proposals.len()) != proposals.len() {
+                attempts = Attempts::new(&shared.hub);
+            }
+            if let Some(numbers) = &numbers {
                 // No command below the lowest open number is sent again, so the replicas can forget
                 // those numbers (R23).
-                let settled = lock(&route.state).open.first().copied().unwrap_or(number);
-                first.again = Again::Of(Arc::new(Sender { session, settled }), number);
+                let settled = lock(&route.state).open.first().copied().unwrap_or(numbers.first);
+                let sender = Arc::new(Sender { session, settled });
+                for proposal in &mut proposals {
+                    if let Again::Own(number) | Again::Of(_, number) = proposal.again {
+                        proposal.again = Again::Of(sender.clone(), number);
+                    }
+                }
             }
             let request = pb::Request {
                 cluster_id: Bytes::copy_from_slice(&cluster.to_bytes()),
@@ -308,7 +331,7 @@ async fn send(
             // gets the Store's reply, and a retry would end in `ReplyLost`.
             let mut late = attempts.late_responses().find_map(with_replies);
             let is_lost = late.is_none() && response.as_ref().is_err_and(Error::outcome_unknown);
-            if is_lost && number.is_none() {
+            if is_lost && numbers.is_none() {
                 late = Box::pin(await_replies(target, route, &attempts)).await;
             }
             let response = late.map_or(response, Ok);
@@ -326,9 +349,10 @@ async fn send(
 
             let limit = shared.config.max_entry_size;
             // Answer the callers whose outcome is final, and keep the proposals to send again.
-            proposals = match number {
-                Some(_) => forward::finish_unordered(proposals, response, limit).collect(),
-                None => forward::finish_ordered(proposals, response, limit).0,
+            proposals = if is_list {
+                forward::finish_ordered(proposals, response, limit).0
+            } else {
+                forward::finish_unordered(proposals, response, limit).collect()
             };
             // Dropping a proposal that is in doubt reports `Unknown`.
             if proposals.is_empty() || undecided == MAX_UNDECIDED {

@@ -23,6 +23,7 @@ use bytes::Bytes;
 
 use super::router;
 use crate::call::reply::clock::{self, Time};
+use crate::consensus::node::envelope::KeyUse;
 use crate::error::{Error, Outcome, Result};
 use crate::groups::lookup::Lookup;
 use crate::groups::names;
@@ -34,7 +35,7 @@ use crate::runtime::driver::replica_handle::Check;
 use crate::state::typed::remote::{self, Encoded, Replies};
 use crate::status::gate;
 use crate::storage::log::shared::GroupId;
-use crate::types::{Index, RaftId};
+use crate::types::RaftId;
 
 /// A group without the type of its state, so that its code is built only once.
 #[derive(Clone)]
@@ -180,7 +181,7 @@ impl Target {
     /// have forgotten a key that it got after that index (R39).
     pub(in crate::groups) async fn propose(
         &self,
-        key: Option<(&[u8], Index)>,
+        key: Option<(&[u8], KeyUse)>,
         command: Encoded,
     ) -> Result<Answer> {
         let Encoded { bytes: data, program, .. } = command;
@@ -196,7 +197,7 @@ impl Target {
 
     async fn try_propose(
         &self,
-        key: Option<(&[u8], Index)>,
+        key: Option<(&[u8], KeyUse)>,
         data: &Bytes,
         program: u32,
     ) -> Result<Answer> {
@@ -205,7 +206,7 @@ impl Target {
             let proposed = async {
                 let mailbox = self.gated(mailbox, program).await?;
                 match key {
-                    Some((key, since)) => mailbox.propose_since(key, since, data.clone()).await,
+                    Some((key, used)) => mailbox.propose_since(key, used, data.clone()).await,
                     None => mailbox.propose_indexed(data.clone()).await,
                 }
             };

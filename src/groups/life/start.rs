@@ -115,6 +115,7 @@ async fn start_now(life: &Life, recovery: RaftId, took_backup: &mut bool) -> Res
     let mut replica = ReplicaHandle::of(id.group, scope, host, admission, opener.check());
     replica.name = life.name().into();
     replica.feed = shared.root.replica.feed.for_group();
+    shared.date_feed(id.group, &replica.feed);
     replica.catalogue = shared.hub.operations.get().cloned();
     #[cfg(feature = "archive")]
     replica.archive.clone_from(&shared.root.replica.archive);

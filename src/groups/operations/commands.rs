@@ -26,6 +26,7 @@ use crate::groups::staged::Consent;
 use crate::groups::survey::{self, Question};
 use crate::mailbox::Mailbox;
 use crate::offline::STREAM;
+use crate::status::public::without_reason;
 use crate::storage::log::shared::GroupId;
 use crate::storage::snapshot::sequential::BackupReader;
 use crate::types::{Index, NodeId};
@@ -60,7 +61,8 @@ pub(super) async fn execute(cluster: &Cluster, command: OnGroups) -> Result<Byte
     };
 
     Ok(Bytes::from(match command {
-        C::Summary => json(&summary(cluster).await),
+        C::Summary => json(&summary(cluster, str::to_owned).await),
+        C::PublicSummary => json(&summary(cluster, without_reason).await),
         C::List(which, limit, after) => json(&list(cluster, which, &after, limit).await),
         C::Group(group) => json(&cluster.group(&group).await?),
         C::Plan => json(&cluster.plan().await?),
@@ -118,13 +120,14 @@ pub(super) async fn execute(cluster: &Cluster, command: OnGroups) -> Result<Byte
     }))
 }
 
-async fn summary(cluster: &Cluster) -> Summary {
+async fn summary(cluster: &Cluster, word: fn(&str) -> String) -> Summary {
     let reports = cluster.ask(Question::default()).await;
     let selected = [Selection::Unhealthy, Selection::Moving, Selection::Busiest]
         .map(|which| cluster.select(which, &reports, ""));
 
     let shown = selected.iter().flat_map(|groups| groups.iter().take(SHOWN)).copied();
-    let statuses = cluster.describe(shown.collect()).await;
+    let mut statuses = cluster.describe(shown.collect()).await;
+    statuses.iter_mut().for_each(|status| status.cause = word(&status.cause));
     let [unhealthy, moving, busiest] = selected.map(|ids| {
         let status = |id: &GroupId| statuses.iter().find(|status| status.id == *id).cloned();
         Page { count: ids.len(), groups: ids.iter().take(SHOWN).filter_map(status).collect() }

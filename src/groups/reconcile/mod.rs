@@ -216,6 +216,9 @@ impl Lives {
 
         let is_deleted = entry.is_none_or(|entry| entry.is_deleting);
         drop(catalogue);
+        if let Some(hosted) = shared.hub.hosted(group) {
+            shared.date_feed(group, &hosted.replica.feed);
+        }
         if is_deleted {
             lock(&shared.routes).remove(&group);
             shared.settle(group);

@@ -20,6 +20,7 @@ use crate::runtime::driver::metrics::ledger::LedgerGauges;
 use crate::runtime::driver::multi_raft_io::census;
 use crate::status::Level;
 use crate::status::alarm::Kind;
+use crate::status::public::without_reason;
 use crate::storage::log::shared::GroupId;
 use crate::store::idempotency::oldest::early_eviction;
 
@@ -87,8 +88,11 @@ pub(super) async fn run(shared: &GroupsState, settings: &Settings) -> Infallible
         let current = Some(catalogue.read().version());
         if hub.census.take_news(grace) || version != current {
             let drafts: Vec<GroupId> = catalogue.read().drafts().map(|entry| entry.id).collect();
-            let alarms = hub.census.alarms(grace, &drafts, |id| shared.name_of(id));
-            for (kind, detail) in alarms {
+            let alarms = |word| hub.census.alarms(grace, &drafts, |id| shared.name_of(id), word);
+            for (kind, detail) in alarms(without_reason) {
+                root.replica.set_public_detail(kind, detail);
+            }
+            for (kind, detail) in alarms(str::to_owned) {
                 root.replica.set_alarm(kind, detail);
             }
 

@@ -22,7 +22,7 @@ use prost::Message as _;
 
 use super::names;
 use super::recent::Surveyed;
-use super::shared::{GroupsState, Settings};
+use super::shared::GroupsState;
 use crate::base::internal::groups::About;
 pub(super) use crate::base::internal::groups::{Question, Report, Row};
 use crate::base::lock::lock;
@@ -140,7 +140,7 @@ pub(super) async fn answer(shared: &GroupsState, question: Bytes) -> Result<Byte
         leaders: shared.leaders(),
         unhealthy: hub.census.unhealthy(grace),
         busiest: lock(&hub.busiest).iter().copied().collect(),
-        program: shared.settings.get().map(Settings::program),
+        program: shared.program(&shared.catalogue.read()),
         ..Report::default()
     };
     report.silent.extend(shared.catalogue.read().nodes().map(|node| node.raft_id));

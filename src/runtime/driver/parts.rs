@@ -17,7 +17,6 @@ use super::resources::StoreDisk;
 use super::scrub::Scrubber;
 use super::snapshot_transfer::{SendPermits, Snapshotter};
 use crate::base::lock::lock;
-use crate::base::system;
 use crate::config::Config;
 use crate::consensus::node::effect::{Effect, Obsolete};
 use crate::consensus::node::{Boot, Node};
@@ -79,9 +78,8 @@ pub(super) fn node(
     }
 
     let program = digest::program(config.program_version, store);
-    // A program may change without a new version. A simulation must not depend on its build.
-    let build = if system::is_simulated() { 0 } else { digest::executable::identity() as u32 };
-    node.set_past(build, origin.undo_copy.as_deref());
+    let copy = origin.stopped.as_ref().map_or(0, |stopped| stopped.index);
+    node.set_past(digest::executable::build(), copy, origin.undo_copy.as_deref());
     Ok(node.with_window(window).with_link_probes().with_checks(*lock(&replica.checks), program))
 }
 

@@ -8,6 +8,7 @@
 //! write at once. A replica needs a permit. If none is free, it queues with a `Ticket`, goes on
 //! applying entries, and is notified when a permit is reserved for it.
 
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -33,6 +34,9 @@ const MAX_PACED_CAPTURES: usize = 16;
 /// its Store may hang.
 const PERMIT_RESERVED_FOR: Duration = Duration::from_secs(30);
 
+/// The most bytes in the copies of its states that a node keeps at a stop (R57).
+pub(crate) const COPY_BYTES: u64 = 4 << 20;
+
 /// The limits of a node's snapshots.
 #[derive(Debug)]
 pub(crate) struct Rates {
@@ -40,6 +44,8 @@ pub(crate) struct Rates {
     pub(crate) capturing: RateLimit,
     /// A replica holds one of these permits while it takes a snapshot.
     pub(crate) capture_permits: Arc<Semaphore>,
+    /// What is left of [`COPY_BYTES`].
+    pub(crate) copy_bytes: AtomicU64,
 }
 
 impl Rates {
@@ -50,6 +56,7 @@ impl Rates {
             sending: RateLimit::new(config.snapshot_rate),
             capturing: RateLimit::new(config.capture_rate),
             capture_permits: Arc::new(Semaphore::new(permits)),
+            copy_bytes: COPY_BYTES.into(),
         }
     }
 }

@@ -16,13 +16,15 @@ use super::prometheus;
 use crate::admin::status_page::StatusPage;
 use crate::error::{Error, Outcome, Result};
 use crate::mailbox::Mailbox;
-use crate::status::{Level, Status};
+use crate::status::public::without_reason;
+use crate::status::{Audience, Cause, Level, Status};
 pub use backup::backup_routes;
 
 /// The header that reports whether a request took effect: `applied`, `not-applied` or `unknown`.
 pub const OUTCOME_HEADER: &str = "x-raft-outcome";
 
-/// The routes for monitors and operators. They change nothing, and have no authentication.
+/// The routes for monitors and operators. They change nothing, and have no authentication. So
+/// they leave out the texts of the program's errors and panics, which `raftctl status` shows.
 ///
 /// | `GET` | response |
 /// | --- | --- |
@@ -43,9 +45,7 @@ pub fn routes(mailbox: Mailbox) -> Router {
 
 async fn health(State(mailbox): State<Mailbox>, RawQuery(query): RawQuery) -> Result<Response> {
     // This fails if the node no longer answers.
-    mailbox.status().await?;
-
-    let health = mailbox.health();
+    let (_, health) = mailbox.replica.public(mailbox.status().await?, Audience::Program);
     let is_available = health.level != Level::Unavailable;
     let code = if is_available { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     if query.unwrap_or_default().split('&').any(|part| part == "json") {
@@ -57,6 +57,10 @@ async fn health(State(mailbox): State<Mailbox>, RawQuery(query): RawQuery) -> Re
 async fn ready(State(mailbox): State<Mailbox>) -> (StatusCode, String) {
     match mailbox.ready() {
         Ok(()) => (StatusCode::OK, "ready\n".to_owned()),
+        // This reason may quote the error of a Store.
+        Err(Error::NotReady { cause: Some(Cause::RestoreUnfinished), reason, .. }) => {
+            (StatusCode::SERVICE_UNAVAILABLE, format!("{}\n", without_reason(&reason)))
+        }
         Err(error) => (StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n")),
     }
 }
@@ -67,7 +71,8 @@ async fn metrics() -> Result<String, (StatusCode, &'static str)> {
 }
 
 async fn status(State(mailbox): State<Mailbox>) -> Result<Json<Status>> {
-    Ok(Json(mailbox.status().await?))
+    let (status, _) = mailbox.replica.public(mailbox.status().await?, Audience::Program);
+    Ok(Json(status))
 }
 
 /// A response with the code of [`Error::http_status`], the header [`OUTCOME_HEADER`], and a JSON

@@ -281,7 +281,7 @@ pub fn open_with_codec<M: StateMachine, C: Codec>(
 pub(crate) fn opener<M: StateMachine>() -> impl Fn(&Path, M) -> Result<Store<M>> {
     let passes = std::sync::LazyLock::new(|| {
         let trial = trial::Trial::empty(M::extend);
-        trial.is_ok_and(|mut trial| M::MIGRATIONS.iter().all(|next| trial.migrate(*next).is_ok()))
+        trial.is_ok_and(|trial| trial.run_pending(M::MIGRATIONS).is_ok())
     });
     move |directory, machine| {
         let writer = open_writer(directory, Machine::new(machine))?;

@@ -92,11 +92,22 @@ impl Progress {
         self.mailbox.get().ok_or(Error::ShuttingDown)
     }
 
-    /// The migrations of the program, up to its `Config::program_version`.
+    /// The migrations of the program, up to the version that it offers.
     pub(super) fn enabled(&self) -> Migrations {
-        let own = self.mailbox.get().map_or(0, |mailbox| mailbox.replica.config.program_version);
         let known = self.known.get().copied().unwrap_or_default();
-        known.split_at(known.partition_point(|(version, _)| *version <= own)).0
+        let up_to = |limit| known.partition_point(|(version, _)| *version <= limit);
+        let Some(mailbox @ Mailbox { replica, .. }) = self.mailbox.get() else {
+            return known.split_at(up_to(0)).0;
+        };
+        let mut count = up_to(replica.config.program_version);
+        if replica.config.max_program_version.is_some() {
+            let allowed =
+                if let Allowed::UpTo(version) = replica.allowed_migrations() { version } else { 0 };
+            let offered = replica.config.offered_version(mailbox.program_version().max(allowed));
+            // The first one never waits, because an empty database serves no call.
+            count = count.min(up_to(offered).max(self.highest()).max(1));
+        }
+        known.split_at(count).0
     }
 
     pub(super) fn pending(&self) -> Migrations {

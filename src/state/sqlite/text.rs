@@ -96,6 +96,21 @@ pub(super) fn proposed(sql: &str) -> String {
     [header, &up(sql)].concat().replace("\r\n", "\n")
 }
 
+/// Fails if a comment of this proposed text hides SQL behind a lone CR. An editor shows a new line
+/// there, but SQLite ends a comment only at LF. Call it only for a migration that has not run.
+pub(super) fn check_line_ends(version: u32, sql: &str) -> Result<(), String> {
+    if !sql.contains('\r')
+        || tokens::of(sql).count() == tokens::of(&sql.replace('\r', "\n")).count()
+    {
+        return Ok(());
+    }
+    Err(format!(
+        "{} has lines that end with a lone CR, so a comment would hide the SQL behind it: save it \
+         with LF or CRLF. If it has run elsewhere, delete the hidden SQL instead",
+        title(version, sql)
+    ))
+}
+
 /// The contents without the "down" parts. The rest stays as it is, with its comments.
 pub(super) fn up(sql: &str) -> String {
     // "Down" alone is an ordinary comment, unless it follows "Up" in a file without other markers.
@@ -162,6 +177,18 @@ pub(super) fn difference(own: &str, ran: &str) -> Option<(usize, usize)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_lone_cr_that_hides_sql_is_refused() {
+        for (sql, hides) in [
+            ("-- tables\rCREATE TABLE a(b);\r", true),
+            ("CREATE TABLE a(b); -- first\rCREATE TABLE c(d);\n", true),
+            ("CREATE TABLE a(b);\rCREATE TABLE c(d); -- last\r-- end\r", false),
+            ("-- tables\r\nINSERT INTO a VALUES('-- x\ry');", false),
+        ] {
+            assert_eq!(check_line_ends(1, &proposed(sql)).is_err(), hides, "{sql:?}");
+        }
+    }
 
     #[test]
     fn only_the_up_parts_run() {

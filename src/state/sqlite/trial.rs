@@ -55,6 +55,14 @@ impl Trial {
         Ok(trial)
     }
 
+    /// Tries migrations that have not run.
+    pub(super) fn run_pending(mut self, pending: Migrations) -> Result<(), BoxError> {
+        pending.iter().try_for_each(|&(version, sql)| {
+            text::check_line_ends(version, &text::proposed(sql))?;
+            self.migrate((version, sql))
+        })
+    }
+
     pub(super) fn migrate(&mut self, (version, sql): (u32, &str)) -> Result<(), BoxError> {
         let Self { db, guard, verifier } = self;
         let sql = &text::proposed(sql);
@@ -79,8 +87,7 @@ pub(super) fn check(db: &Connection, pending: Migrations, extend: Extend) -> Res
     if pending.is_empty() {
         return Ok(());
     }
-    let mut trial = Trial::of(db, extend)?;
-    pending.iter().try_for_each(|migration| trial.migrate(*migration))
+    Trial::of(db, extend)?.run_pending(pending)
 }
 
 impl Writer {

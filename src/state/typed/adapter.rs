@@ -7,17 +7,20 @@ use std::io::Read as _;
 use std::time::SystemTime;
 
 use async_trait::async_trait;
+use bytes::Bytes;
 
 use super::codec::{Subject, decode_as, strict};
 use super::snapshot::{
     check_state, dropping, encode_state, split_writer, undecodable, write_state,
 };
 use super::unwritten;
-use super::{Codec, Machine, StateMachine, digest, extent, retries, schema};
+use super::{Codec, Machine, StateMachine, aside, digest, extent, retries, schema};
 use crate::base::large_buffer::LargeBuffer;
 use crate::base::lock::lock;
 use crate::error::{Error, Result};
-use crate::store::digest::{CommandHasher, DigestView, Internals, ReplyDigests};
+use crate::store::digest::{
+    CommandHasher, DigestView, EncodedState, IN_PLACE, Internals, ReplyDigests,
+};
 use crate::store::journal::Journal;
 use crate::store::stream::{Capture, Snapshot};
 use crate::store::{self, Store, consent};
@@ -62,12 +65,16 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
     }
 
     async fn capture(&self) -> Result<Capture> {
-        let state = self.read()?;
         let writer = self.writer.get().copied();
-        let backup = lock(&state.backup).take();
+        let (backup, view, is_large) = {
+            let state = self.read()?;
+            let view = self.extent.view(&state.machine);
+            let is_large = view.is_none() && !extent::is_tiny(&state.machine);
+            (lock(&state.backup).take(), view, is_large)
+        };
         // A view is a cheap copy from `StateMachine::view`. It is encoded later, while commands are
         // applied.
-        if let Some(view) = self.extent.view(&state.machine) {
+        if let Some(view) = view {
             return Ok(Capture::checked(None, move |out| {
                 let encoded = encode_state::<M, C>(&view)?;
                 drop(view);
@@ -77,16 +84,30 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
 
         // Without a view, the state is encoded under the lock. Only the check that the bytes decode
         // to the same state runs later.
-        let encoded = encode_state::<M, C>(&state.machine).map_err(Error::fatal)?;
-        let size = encoded.first().len() as u64;
-        self.extent.set_size(&state.machine, size);
-        Ok(Capture::checked(Some(size), move |out| {
+        let shared = Self { extent: self.extent.clone(), ..self.clone() };
+        let encode = move || -> Result<_> {
+            let state = shared.read()?;
+            let encoded = encode_state::<M, C>(&state.machine).map_err(Error::fatal)?;
+            shared.extent.set_size(&state.machine, encoded.first().len() as u64);
+            Ok(encoded)
+        };
+        let encoded = aside::run(is_large, encode).await??;
+        Ok(Capture::checked(Some(encoded.first().len() as u64), move |out| {
             write_state::<M, C>(encoded, backup, writer, out)
         }))
     }
 
     async fn digest(&self) -> Result<Option<DigestView>> {
-        digest::view_of(&self.read()?.machine).map(Some)
+        let is_large = {
+            let state = self.read()?;
+            if let Some(view) = state.machine.view() {
+                return Ok(Some(DigestView::new(move |hasher| view.feed_digest(hasher))));
+            }
+            !extent::is_tiny(&state.machine)
+        };
+        let (shared, terms) = (self.clone(), IN_PLACE.try_with(Clone::clone).ok());
+        aside::run(is_large, move || digest::in_place(&shared.read()?.machine, terms).map(Some))
+            .await?
     }
 
     fn replies_are_comparable(&self) -> bool {
@@ -104,13 +125,12 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
     }
 
     async fn restore(&mut self, snapshot: &[u8]) -> Result<()> {
-        self.replace(snapshot, None, None).await
+        self.replace(Bytes::copy_from_slice(snapshot), None, false).await
     }
 
     async fn restore_from(&mut self, snapshot: &mut Snapshot) -> Result<()> {
         let bytes = LargeBuffer(snapshot.read_all().await?).share();
-        let backup = (!snapshot.is_of_replica()).then(|| bytes.slice_ref(split_writer(&bytes).1));
-        self.replace(&bytes, Some(snapshot.index()), backup).await
+        self.replace(bytes, Some(snapshot.index()), !snapshot.is_of_replica()).await
     }
 
     fn check_snapshot(snapshot: &mut Snapshot) -> Result<()> {
@@ -161,6 +181,26 @@ impl<M: StateMachine, C: Codec> Internals for Machine<M, C> {
         };
         let checked = encode_state::<M, C>(&state.machine).and_then(check_state::<M, C>);
         checked.is_err_and(|reason| unwritten::is_cause_of(&reason))
+    }
+
+    fn encoded(&self, limit: u64) -> Option<EncodedState> {
+        let state = self.read().ok().filter(|state| extent::may_fit(&state.machine, limit))?;
+        let encoded = encode_state::<M, C>(&state.machine).ok();
+        drop(state);
+        let small = encoded.filter(|encoded| encoded.first().len() as u64 <= limit)?;
+        let bytes = check_state::<M, C>(small).ok()?.bytes;
+        let encoded = EncodedState { types: schema::of::<M>(), bytes };
+        // Otherwise the next program would take a flaw of the encoding for a change.
+        self.equals(&encoded)?.then_some(encoded)
+    }
+
+    fn equals(&self, other: &EncodedState) -> Option<bool> {
+        if other.types != schema::of::<M>() {
+            return None;
+        }
+        let (other, _) = strict::decode_state::<M, C>(&other.bytes).ok()?;
+        let hash = |state: &M| digest::in_place(state, None).ok()?.compute().ok();
+        Some(hash(&self.read().ok()?.machine)? == hash(&other)?)
     }
 
     fn next_wake(&self) -> Result<Option<SystemTime>> {

@@ -20,7 +20,10 @@ use crate::types::digest::StateFormat;
 const LARGE: u64 = 8 << 20;
 /// A snapshot of fewer bytes says too little about what a large state would consist of.
 const SMALL: u64 = LARGE / 8;
-const TINY: u64 = 64 << 10;
+/// Reading or writing a state of this size delays nothing.
+pub(super) const TINY: u64 = 64 << 10;
+/// [`measure`] counts a number that takes one byte as up to this many.
+const MAX_OVERESTIMATE: u64 = 16;
 
 /// What the last snapshot has shown about a state.
 #[derive(Debug, Default)]
@@ -66,6 +69,12 @@ impl Extent {
 /// Whether a state is so small that encoding and decoding it delays nothing.
 pub(super) fn is_tiny<M: StateMachine>(state: &M) -> bool {
     measure(state, TINY) <= TINY
+}
+
+/// False if a state is sure to encode to more than `limit` bytes.
+pub(super) fn may_fit<M: StateMachine>(state: &M, limit: u64) -> bool {
+    let limit = limit * MAX_OVERESTIMATE;
+    measure(state, limit) <= limit
 }
 
 /// Estimates the size of a state, and stops above `limit`. A small number counts several times.

@@ -43,6 +43,6 @@ pub(crate) fn encode<M: StateMachine>(state: &M, out: &mut Vec<u8>) -> Result<Su
     let plain = (checked.is_packed && protocol == GROUPS).then(|| unpack(&checked.bytes));
     out.extend(plain.flatten().unwrap_or(checked.bytes));
     // Not `feed_digest`, which may leave parts out.
-    let digest = DigestView::in_place(|hasher| hasher.serialize(state))?.compute()?;
+    let digest = DigestView::in_place(None, |hasher| hasher.serialize(state))?.compute()?;
     Ok(Summary { digest, protocol })
 }

@@ -8,6 +8,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::sync::LazyLock;
 
+use crate::base::system;
 use crate::types::digest::mix_bytes;
 
 /// The identity covers the length of the file and this many evenly spaced blocks. The first block
@@ -23,6 +24,11 @@ pub(crate) fn identity() -> u64 {
     static IDENTITY: LazyLock<u64> =
         LazyLock::new(|| open().and_then(hash).unwrap_or_else(|_| RandomState::new().hash_one(0)));
     *IDENTITY
+}
+
+/// The short form that a data directory records. A simulation must not depend on its build.
+pub(crate) fn build() -> u32 {
+    if system::is_simulated() { 0 } else { identity() as u32 }
 }
 
 fn open() -> io::Result<File> {

@@ -107,6 +107,8 @@ struct Buffer {
     begin: Cursor,
     /// The term in which the last recovery has continued the log, or 0.
     recovered_in: Term,
+    /// The date of new cursors, which in a hosted group may be below the term of its restore.
+    date: Term,
     blocks: VecDeque<Arc<Block>>,
     bytes: usize,
 }
@@ -130,6 +132,7 @@ impl Default for Feed {
             is_closed: false,
             begin: 0.into(),
             recovered_in: 0,
+            date: Term::MAX,
             blocks: VecDeque::new(),
             bytes: 0,
         });
@@ -229,6 +232,12 @@ impl Feed {
     pub(crate) fn recovered_in(&self, term: Term) {
         lock(&self.buffer).recovered_in = term;
         self.wake();
+    }
+
+    /// Accepts the cursors that the catalogue gives this date, also after a restore in a later term.
+    #[cfg(feature = "groups")]
+    pub(crate) fn dated(&self, date: Term) {
+        lock(&self.buffer).date = date;
     }
 
     /// Buffers changes from now on.
@@ -335,7 +344,8 @@ impl Buffer {
             _ => before.checked_sub(1).map_or(self.begin, |last| self.blocks[last].end),
         };
         // A position from before a recovery counts only if this log has its very change (R81).
-        if after.is_older_than(self.recovered_in) && !after.is_same_change(previous) {
+        if after.is_older_than(self.recovered_in.min(self.date)) && !after.is_same_change(previous)
+        {
             return Err(Missed { through: after.index() });
         }
         // The rest finds what a recovery has lost that an earlier release has made, and not recorded.

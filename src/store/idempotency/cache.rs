@@ -30,9 +30,9 @@ use super::horizon::{Horizon, KEY_FORGOTTEN, key_index};
 use super::queue::{Queue, SMALL_BYTES, V3};
 use super::record::{Blob, Kept};
 use super::section;
-use super::values::Comparison;
+use super::values::{self, Comparison};
 use crate::base::pb::kept::Answer;
-use crate::error::legacy::ANSWER_DROPPED;
+use crate::error::legacy::{ANSWER_DROPPED, KEY_DISPUTED, KEY_REUSED};
 use crate::error::{Error, Result};
 use crate::store::Command;
 
@@ -41,8 +41,6 @@ use crate::store::Command;
 const V4: u32 = 4;
 /// The check of a key whose retries may have any bytes.
 const ANY_COMMAND: u64 = 0;
-pub(crate) const KEY_REUSED: &str = "this idempotency key came before with another command, which was applied. \
-    If that command was yours, read the state; otherwise use a new key";
 
 /// For each queue, the numbers of the keys that are new in a batch, in order, with their positions
 /// in it.
@@ -192,6 +190,8 @@ impl IdempotencyCache {
                     time: millis(command),
                     check,
                     digest: self.comparison.digest(command),
+                    is_digest_foreign: false,
+                    name: command.name,
                     index: key_index(command),
                     answer: None,
                     is_rejected: false,
@@ -206,15 +206,17 @@ impl IdempotencyCache {
 
         // The key is known, so the command is a retry, or another command that reuses the key.
         let comparison = self.comparison;
-        let is_retry = self.at(number).is_some_and(|kept| {
-            if ignores_payload {
-                !comparison.differs(kept, command)
+        let refusal = self.at(number).map_or(Some(KEY_REUSED), |kept| {
+            if values::are_different(kept.name, command.name) {
+                Some(KEY_DISPUTED)
+            } else if ignores_payload {
+                comparison.refusal(kept, command)
             } else {
-                [check, ANY_COMMAND].contains(&kept.check)
+                (![check, ANY_COMMAND].contains(&kept.check)).then_some(KEY_REUSED)
             }
         });
-        if !is_retry {
-            return Source::Cached(Err(Error::rejected(KEY_REUSED)));
+        if let Some(refusal) = refusal {
+            return Source::Cached(Err(Error::rejected(refusal)));
         }
 
         // If the first command with the key is in this batch, its reply does not exist yet.

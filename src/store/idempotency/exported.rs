@@ -24,6 +24,8 @@ pub(crate) struct Exported {
     pub(crate) fingerprint: u64,
     /// The log index of the command if it came from a client, otherwise 0 (`horizon::key_index`).
     pub(crate) index: Index,
+    /// `Command::name` of the command.
+    pub(crate) name: Option<std::num::NonZeroU32>,
     /// The reply, or the reason of a rejection. None if it is evicted.
     pub(crate) outcome: Option<Result<Vec<u8>, String>>,
 }
@@ -50,5 +52,12 @@ fn export(kept: &Kept) -> Exported {
         Answer::Reply(reply) => Ok(reply.into()),
         Answer::Rejected(reason) => Err(reason),
     });
-    Exported { key, time: kept.time, fingerprint: kept.check, index: kept.index, outcome }
+    Exported {
+        key,
+        time: kept.time,
+        fingerprint: kept.check,
+        index: kept.index,
+        name: kept.name,
+        outcome,
+    }
 }

@@ -2,7 +2,7 @@
 //!
 //! There is one record for each key, queue after queue. Up to two *trailers* follow, which are
 //! records with an empty key:
-//! 1. The digests of typed commands, if there are any.
+//! 1. The digests of typed commands and the names of clients, if there are any.
 //! 2. The horizon, in the fields `check` (long) and `time` (short). Its reply has 8 bytes for each
 //!    key: the index of the key, with its queue in the highest bits. This record is left out if all
 //!    of those values are 0 and there are no digests.

@@ -60,6 +60,10 @@ pub(super) struct Kept {
     pub(super) check: u64,
     /// The digest of a typed command: see [`super::values`].
     pub(super) digest: Option<NonZeroU32>,
+    /// Whether another program has computed that digest, or this one under another agreed version.
+    pub(super) is_digest_foreign: bool,
+    /// `Command::name` of the first command.
+    pub(super) name: Option<NonZeroU32>,
     /// The log index of the command if it came from a client, otherwise 0 (`horizon::key_index`).
     pub(super) index: Index,
     /// The reply, or the reason of a rejection. None if it is evicted.
@@ -74,7 +78,17 @@ impl Kept {
             Answer::Reply(reply) => Blob::new(&reply),
             Answer::Rejected(reason) => Blob::new(reason.as_bytes()),
         });
-        Self { key: Blob::new(&key), time, check, digest: None, index, answer, is_rejected }
+        Self {
+            key: Blob::new(&key),
+            time,
+            check,
+            digest: None,
+            is_digest_foreign: false,
+            name: None,
+            index,
+            answer,
+            is_rejected,
+        }
     }
 
     pub(super) fn encode(&self) -> pb::Kept {

@@ -242,7 +242,8 @@ impl World {
             true => self.clients.count.to_le_bytes().to_vec(),
             false => format!("key-{}", self.clients.count).into_bytes(),
         };
-        let command = envelope::with_key(&key, 0, &command).expect("invariant: a short key");
+        let command =
+            envelope::with_key(&key, Default::default(), &command).expect("invariant: a short key");
         keyed.insert(command.clone());
         command
     }
@@ -266,7 +267,12 @@ impl World {
             match self.begin_call(0, node, ClientRequest::Write(command.into()), true, timeout) {
                 Event::Propose(p) if is_ordered => {
                     let deadline = together.first().map_or(p.deadline, |first| first.deadline);
-                    together.push(Proposal { again: Again::Never, deadline, ..p })
+                    together.push(Proposal {
+                        again: Again::Allowed,
+                        is_resumable: true,
+                        deadline,
+                        ..p
+                    })
                 }
                 event => self.request(node, event),
             }
@@ -332,7 +338,7 @@ impl World {
         timeout: Time,
     ) -> Event {
         let (reply, waiter) = reply(None);
-        // Half of the writes are never retried, like the commands of `propose_many`.
+        // Half of the writes are never retried, like the lists of protocol version 8.
         let again =
             if self.clients.count.is_multiple_of(2) { Again::Allowed } else { Again::Never };
         let event = match &ask {
@@ -340,7 +346,10 @@ impl World {
                 let keyed = self.clients.keyed.contains(data);
                 let again = if keyed { Again::Allowed } else { again };
                 let deadline = Deadline::after(self.uptime(node), Duration::from_micros(timeout));
-                Event::Propose(Proposal { data: data.clone(), keyed, reply, again, deadline })
+                Event::Propose(Proposal {
+                    keyed,
+                    ..Proposal::new(data.clone(), reply, again, deadline)
+                })
             }
             ClientRequest::Read { query, freshness } => {
                 Event::Read(Read::new(Some(query.clone()), *freshness, reply))

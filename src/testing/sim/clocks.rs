@@ -1,6 +1,9 @@
 //! The clocks of the machines. Monotonic clocks run fast or slow. Wall clocks differ by up to three
-//! seconds, and one of them may jump (R29).
+//! seconds, and one of them may jump. In a run with freezes, they agree (R29).
 
+use std::time::{Duration, UNIX_EPOCH};
+
+use super::clients::{ClientRequest, Ending};
 use super::marks::Mark;
 use super::plan::Knob;
 use super::schedule::Time;
@@ -18,6 +21,8 @@ const OWN_START: u64 = 2 * JUMP;
 const JUMP_INTERVAL: u64 = 7000;
 /// How far a correct clock, or a timestamp that a quorum accepts, may be ahead, in milliseconds.
 const MAX_AHEAD: u64 = 8000;
+/// What the manual promises.
+const MAX_BACKDATED: Duration = Duration::from_millis(250);
 
 /// The monotonic clock of a process.
 #[derive(Clone, Copy, Debug)]
@@ -56,12 +61,33 @@ impl World {
     }
 
     pub(super) fn wall_clock(&self, id: NodeId) -> u64 {
-        let right = self.true_time() + id % 4 * 1000;
+        let offset = if self.plan.get(Knob::Freezes) > 0 { 0 } else { id % 4 * 1000 };
+        let right = self.true_time() + offset;
         let phase = (OWN_START + self.now() / 1000) / JUMP_INTERVAL % 3;
         match (self.plan.get(Knob::WrongClock) == id).then_some(phase) {
             Some(0) => right + JUMP,
             Some(1) => right - JUMP,
             Some(_) | None => right,
+        }
+    }
+
+    /// With right clocks, no command has a time more than [`MAX_BACKDATED`] before its call.
+    pub(super) fn check_times(&self) {
+        if self.plan.get(Knob::Freezes) == 0 || self.plan.get(Knob::WrongClock) > 0 {
+            return;
+        }
+        let start = self.true_time() - self.now() / 1000;
+        for call in &self.clients.done {
+            // The repeat of a key is answered without a time of its own.
+            if let (ClientRequest::Write(command), Ending::Ok(applied)) = (&call.ask, &call.ending)
+                && !self.clients.keyed.contains(command)
+                && let Some(context) = self.oracle.contexts.get(&applied.index)
+            {
+                let called = UNIX_EPOCH + Duration::from_millis(start + call.invoked / 1000);
+                let early = called.duration_since(context.time).unwrap_or_default();
+                let index = applied.index;
+                assert!(early <= MAX_BACKDATED, "R29: entry {index} is {early:?} before a call");
+            }
         }
     }
 

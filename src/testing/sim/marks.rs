@@ -139,6 +139,7 @@ marks! {
     KeyEarly "a command with a key is proposed before an old cluster has risen, and is applied";
     CrashInRise "a node crashes when the rise of an old cluster is committed, and not recorded";
     Mixed "a healed cluster of different releases works";
+    Frozen "all processes are paused at once";
     FastClockLeads "a node whose clock is an hour ahead leads other voters";
     HandedToHeavier "a leader hands over to a voter with a higher weight";
     ForwardAbandoned "a follower stops waiting for a leader that was replaced";

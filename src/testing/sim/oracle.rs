@@ -356,8 +356,17 @@ impl Oracle {
         }
         for p in &batch.proposals {
             let data = Bytes::copy_from_slice(p.data);
-            let data =
-                p.key.and_then(|key| envelope::with_key(key, p.since, p.data).ok()).unwrap_or(data);
+            let data = p
+                .key
+                .and_then(|key| {
+                    envelope::with_key(
+                        key,
+                        envelope::KeyUse { since: p.since, name: p.name },
+                        p.data,
+                    )
+                    .ok()
+                })
+                .unwrap_or(data);
             entries.entry(p.context.index).or_default().extend((!p.is_no_op).then_some(data));
         }
         for (index, commands) in entries {

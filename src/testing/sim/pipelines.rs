@@ -5,7 +5,7 @@
 //!   are applied. Lists keep it under the next leader too. A single command that is sent again
 //!   to the next leader does not.
 //! - A member that goes on running does not give up a command before its deadline because its future
-//!   was dropped.
+//!   was dropped, or a resumable list because its leader has changed.
 
 use std::collections::BTreeMap;
 
@@ -16,6 +16,7 @@ use super::marks::Mark;
 use super::plan::Knob;
 use super::schedule::{MS, Time};
 use super::world::World;
+use crate::base::protocol::RESUMABLE_LISTS;
 use crate::consensus::node::event::{Again, Event, Proposal};
 use crate::error::Error;
 use crate::types::deadline::Deadline;
@@ -27,10 +28,11 @@ const MAX_CALLS: u64 = 6;
 /// What the pipelines of a run were promised.
 #[derive(Debug, Default)]
 pub(super) struct Pipelines {
-    /// The commands that a leader has got, by its term and their timeout, each with whether it
-    /// belongs to a list.
-    ordered: BTreeMap<(Term, Time), Vec<(Bytes, bool)>>,
-    /// The single commands whose futures were dropped, with the term and the deadline of their node.
+    /// The commands that a leader has got, by its term, its protocol version and their timeout, each
+    /// with whether it belongs to a list.
+    ordered: BTreeMap<(Term, u32, Time), Vec<(Bytes, bool)>>,
+    /// The commands of resumable lists, and those whose futures were dropped, with
+    /// the term and the deadline of their node.
     dropped: BTreeMap<Bytes, (Term, Deadline)>,
     /// Those that their node has given up early. That is right only if they were applied.
     given_up: Vec<Bytes>,
@@ -48,6 +50,7 @@ impl World {
         let state = node.inspect();
         // After its disk was rolled back, a node sends no command again.
         let retries = node.members().is_some() && self.plan.get(Knob::Rollback) == 0;
+        let protocol = node.members().map_or(0, |members| members.protocol);
 
         let calls = 2 + self.chance.client.below(MAX_CALLS - 1);
         for call in 0..calls {
@@ -55,21 +58,24 @@ impl World {
             let is_dropped = self.chance.client.one_in(2);
             // All calls begin at one moment here. Those of a real caller are a moment apart.
             let own_timeout = timeout + call * MS;
-            let again = if is_list { Again::Never } else { Again::Allowed };
             let write = |_| Proposal {
-                again: again.clone(),
+                again: Again::Allowed,
+                is_resumable: is_list,
                 ..self.begin_write(id, own_timeout, is_dropped)
             };
             let proposals = Vec::from_iter((0..count / calls).map(write));
 
             let commands = proposals.iter().map(|proposal| proposal.data.clone());
             if state.leads {
-                let ordered = self.pipelines.ordered.entry((state.term, timeout)).or_default();
+                let ordered =
+                    self.pipelines.ordered.entry((state.term, protocol, timeout)).or_default();
                 ordered.extend(commands.clone().map(|command| (command, is_list)));
             }
             if is_list {
                 self.clients.ordered.push(commands.collect());
-            } else if is_dropped && retries {
+            }
+            let goes_on = if is_list { protocol >= RESUMABLE_LISTS } else { is_dropped };
+            if goes_on && retries {
                 let promised = |p: &Proposal| (p.data.clone(), (state.term, p.deadline));
                 self.pipelines.dropped.extend(proposals.iter().map(promised));
             }
@@ -88,8 +94,9 @@ impl World {
             })
         };
         let goes_on = self.machines[&id].process().is_some_and(|r| !r.stopping && stays(r));
-        // These are the answers of a reply that the node has dropped. All others are refusals.
-        let is_given_up = matches!(error, Error::ShuttingDown | Error::Unknown { .. });
+        // These are the answers for a command that the node has dropped. All others are refusals.
+        let is_given_up =
+            matches!(error, Error::ShuttingDown | Error::Unknown { .. } | Error::Dropped);
         if goes_on && is_given_up && deadline.is_ahead(self.uptime(id)) {
             self.pipelines.given_up.push(command.clone());
         }
@@ -107,7 +114,7 @@ impl World {
             }
         }
 
-        for ((term, _), commands) in &pipelines.ordered {
+        for ((term, ..), commands) in &pipelines.ordered {
             let promised = commands.iter().filter_map(|(command, is_list)| {
                 places.get(command).filter(|(_, logged_in)| *is_list || logged_in == term)
             });

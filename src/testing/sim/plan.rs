@@ -118,6 +118,7 @@ knobs! {
     Bandwidth "bandwidth" 0 "n: while the faults last, the bulk lanes of one machine carry n bytes per second.";
     SyncMs "sync_ms" 0 "n: while the faults last, each sync of one machine takes n milliseconds.";
     Pipelines "pipelines" 0 "1: half of the bursts are several lists and commands in a row, some of whose futures are dropped.";
+    Freezes "freezes" 0 "1: the wall clocks agree, and half of the pauses stop all processes.";
 }
 
 /// The knobs that are faults. Each can be off.
@@ -228,6 +229,8 @@ impl Plan {
         }
         plan.draw_lasting(&mut rng);
         plan.set(Knob::Pipelines, (plan.get(Knob::Burst) > 0).into());
+        let may_freeze = plan.get(Knob::Pause) > 0 && plan.get(Knob::WrongClock) == 0;
+        plan.set(Knob::Freezes, (may_freeze && rng.one_in(2)).into());
         plan
     }
 

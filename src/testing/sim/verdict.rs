@@ -42,6 +42,7 @@ impl World {
         self.check_outcomes();
         self.check_order();
         self.check_pipelines();
+        self.check_times();
         // A read can time out on a node whose Store is blocked in its snapshots.
         if self.plan.faults().is_empty() && self.plan.get(Knob::SlowCapture) == 0 {
             check_calm(self.clients.done.get(..self.clients.before_healing).unwrap_or_default());

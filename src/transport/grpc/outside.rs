@@ -228,6 +228,7 @@ async fn serve_client(
         .timer(TokioTimer::new())
         .initial_stream_window_size(WINDOW)
         .initial_connection_window_size(WINDOW)
+        .max_frame_size(super::MAX_FRAME)
         .max_concurrent_streams(streams)
         .max_header_list_size(MAX_HEADERS)
         .keep_alive_interval(KEEPALIVE)

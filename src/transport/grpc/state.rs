@@ -127,12 +127,14 @@ impl State {
 pub(super) struct Observed {
     io: Io,
     state: Arc<State>,
+    /// Whether the pending write has already waited for the body of a request.
+    has_given_way: bool,
 }
 
 impl Observed {
     pub(super) fn new(io: Io) -> (Self, Arc<State>) {
         let state = Arc::new(State::new(tls::time_left(&io)));
-        (Self { io, state: state.clone() }, state)
+        (Self { io, state: state.clone(), has_given_way: false }, state)
     }
 
     /// With TLS 1.3, a server refuses a certificate after the client's handshake. A write can then
@@ -157,6 +159,12 @@ impl Observed {
         };
         Poll::Ready(Err(self.state.fail(error)))
     }
+}
+
+/// Whether the fourth byte, which is the type of an HTTP/2 frame, says HEADERS. A wrong guess costs
+/// only a poll.
+fn begins_with_headers(bufs: &[io::IoSlice<'_>]) -> bool {
+    bufs.first().is_some_and(|first| first.get(3) == Some(&1))
 }
 
 impl Drop for Observed {
@@ -205,7 +213,15 @@ impl AsyncWrite for Observed {
         cx: &mut Context<'_>,
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        // hyper passes the body of a request on only after it has queued the headers. Giving way once
+        // lets both share a packet, and the peer then wakes once.
+        if !self.has_given_way && begins_with_headers(bufs) {
+            self.has_given_way = true;
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
         let wrote = ready!(Pin::new(&mut self.io).poll_write_vectored(cx, bufs));
+        self.has_given_way = false;
         self.written(cx, wrote)
     }
 

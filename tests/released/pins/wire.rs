@@ -139,7 +139,7 @@ fn requests(pins: &mut Pins, founder: Founder, membership: Membership, header: S
     });
     let propose = pin!(pins => Propose {
         commands: ["a".into(), "".into()], session: {Session::default()}, numbers: [3, BIG], keyed: [4]
-    });
+    } ..);
     let found = pin!(pins => Found { from: {founder}, propose: {membership} });
     for (name, kind) in [
         ("join", Kind::Join(join)),

@@ -245,7 +245,7 @@ impl Batch<wire::Outcome> {
         };
 
         *request = wire::ProposeRequest::default();
-        let is_unknown = matches!(result, Err(Failure::Error(Error::Unknown { .. })));
+        let is_unknown = result.as_ref().is_err_and(Failure::is_in_doubt);
         let in_doubt = replace(call, Err(Error::Dropped)).ok().filter(|_| is_unknown).map(Box::new);
 
         let result = Some(match result {

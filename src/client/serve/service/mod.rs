@@ -121,7 +121,7 @@ impl Service {
             };
 
             served.limits.metrics.ended(method, result.is_err());
-            let is_unknown = matches!(result, Err(Failure::Error(Error::Unknown { .. })));
+            let is_unknown = result.as_ref().is_err_and(Failure::is_in_doubt);
             // An error means that the client has cancelled the call.
             let _ = respond.send(result);
 
@@ -210,7 +210,8 @@ impl Served {
         if mailbox.timeout().is_zero() {
             return Err(Error::Timeout.into());
         }
-        match mailbox.propose_keyed(&request.key, request.since, typed.checked(command)?).await {
+        let used = super::access::key_use(call, request);
+        match mailbox.propose_keyed(&request.key, used, typed.checked(command)?).await {
             Ok(Answer { data, index }) => {
                 let Date(date) = self.mailbox.date();
                 Ok(wire::ProposeResponse { reply: format(data.into()), index, date })

@@ -266,7 +266,10 @@ impl Catalogue {
                 self.change(group, changed, |_, entry| entry.lost.retain(|id| *id != replica));
             }
             Command::Programs(programs) => self.set_programs(programs),
-            Command::Leap(leap) => self.note_leap(leap),
+            Command::Leap(leap) => {
+                changed.extend(self.group(leap.group).map(|_| leap.group));
+                self.note_leap(leap);
+            }
             Command::Restore(step) => self.step_restore(step),
             Command::Refill(order) => self.refill(order, changed)?,
             Command::Recover(order) => self.recover(order, changed)?,

@@ -206,13 +206,7 @@ impl Cluster {
     fn propose(&mut self, group: GroupId) -> Waiter<Applied> {
         let (reply, waiter) = reply(None);
         let data = vec![0; 1000].into();
-        let proposal = Proposal {
-            data,
-            keyed: false,
-            reply,
-            again: Again::Never,
-            deadline: Deadline::UNKNOWN,
-        };
+        let proposal = Proposal::new(data, reply, Again::Never, Deadline::UNKNOWN);
         self.seen(1, group).inbox.requests.push(Event::Propose(proposal));
         self.node(1).notify(group);
         waiter

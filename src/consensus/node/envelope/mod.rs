@@ -9,7 +9,8 @@
 //! commands:   from version 2 on: length of all commands, u32 LE
 //!             { length u32 LE, bytes } *
 //!             from version 2 on: the top bit of a length marks an idempotency key (`with_key`)
-//!             { length u16 LE, key, from version 3 on: u64 LE if `SINCE` is set in the length }
+//!             { length u16 LE, key, from version 3 on: u64 LE if `SINCE` is set in the length,
+//!               once the cluster uses version 9: u32 LE if `NAMED` is set }
 //!             from version 2 on: pb::Notes
 //! membership: pb::MembershipChange
 //! raise:      u32 LE, the first release that reads the version (`protocol::Release`)
@@ -25,6 +26,8 @@
 
 mod blocks;
 mod notes;
+
+use std::num::NonZeroU32;
 
 use bytes::Bytes;
 
@@ -61,6 +64,8 @@ const LENGTH: usize = 4;
 const KEYED: u32 = 1 << 31;
 /// A flag in the length of a key: `Command::since` follows the key.
 const SINCE: u16 = 1 << 15;
+/// A flag in the length of a key: `Command::name` follows the key and `since`.
+const NAMED: u16 = 1 << 14;
 /// The field number that `pb::Notes` leaves free for [`padded`].
 const PADDING: u32 = 15;
 /// The maximum size of an idempotency key, in bytes.
@@ -169,35 +174,58 @@ fn put(data: &mut Vec<u8>, command: &[u8], keyed: bool) {
     data.extend_from_slice(command);
 }
 
-/// Prefixes a command with its idempotency key, and with `since` unless that is 0.
+/// What a client sends with an idempotency key. The default is that of a call on a node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct KeyUse {
+    /// As in `Command`.
+    pub(crate) since: Index,
+    pub(crate) name: Option<NonZeroU32>,
+}
+
+/// Prefixes a command with its idempotency key, and with the fields of `used` that are set.
 ///
 /// # Errors
 /// If the key is empty or too long.
-pub(crate) fn with_key(key: &[u8], since: Index, command: &[u8]) -> Result<Bytes, String> {
+pub(crate) fn with_key(key: &[u8], used: KeyUse, command: &[u8]) -> Result<Bytes, String> {
     let length = u16::try_from(key.len()).ok().filter(|_| (1..=MAX_KEY).contains(&key.len()));
     let length = length
         .ok_or_else(|| format!("a key has 1 to {MAX_KEY} bytes, and this one has {}", key.len()))?;
-    let since_bytes = since.to_le_bytes();
-    let flag = if since > 0 { SINCE } else { 0 };
-    let since: &[u8] = if since > 0 { &since_bytes } else { &[] };
-    Ok([&(length | flag).to_le_bytes(), key, since, command].concat().into())
+    let since = (used.since > 0).then(|| used.since.to_le_bytes());
+    let name = used.name.map(|name| name.get().to_le_bytes());
+    let flags = since.map_or(0, |_| SINCE) | name.map_or(0, |_| NAMED);
+    let header = (length | flags).to_le_bytes();
+    Ok([&header, key, since.as_slice().as_flattened(), name.as_slice().as_flattened(), command]
+        .concat()
+        .into())
 }
 
-/// Splits the output of [`with_key`] into the key, `since` and the command.
-pub(crate) fn split_key(command: &[u8]) -> Option<(&[u8], Index, &[u8])> {
+/// Splits the output of [`with_key`] into its arguments.
+pub(crate) fn split_key(command: &[u8]) -> Option<(&[u8], KeyUse, &[u8])> {
     let (length, rest) = command.split_first_chunk()?;
     let length = u16::from_le_bytes(*length);
-    let (key, rest) = rest.split_at_checked((length & !SINCE).into())?;
-    let (since, command) = match length & SINCE {
-        0 => (&[0; 8], rest),
-        _ => rest.split_first_chunk().filter(|(since, _)| **since != [0; 8])?,
+    let (key, rest) = rest.split_at_checked((length & !(SINCE | NAMED)).into())?;
+    let (since, rest) = optional(length & SINCE != 0, rest)?;
+    let (name, command) = optional(length & NAMED != 0, rest)?;
+    let used = KeyUse {
+        since: Index::from_le_bytes(since),
+        name: NonZeroU32::new(u32::from_le_bytes(name)),
     };
-    (1..=MAX_KEY).contains(&key.len()).then_some((key, Index::from_le_bytes(*since), command))
+    (1..=MAX_KEY).contains(&key.len()).then_some((key, used, command))
+}
+
+/// Splits off a field that is zero if and only if it is left out.
+fn optional<const N: usize>(is_there: bool, rest: &[u8]) -> Option<([u8; N], &[u8])> {
+    if !is_there {
+        return Some(([0; N], rest));
+    }
+    rest.split_first_chunk()
+        .map(|(field, rest)| (*field, rest))
+        .filter(|(field, _)| *field != [0; N])
 }
 
 /// Whether a command with a key has a `since` that an entry of this protocol version cannot hold.
 fn is_too_new(command: &[u8], protocol: u32) -> bool {
-    protocol < KEY_HORIZON && split_key(command).is_some_and(|(_, since, _)| since > 0)
+    protocol < KEY_HORIZON && split_key(command).is_some_and(|(_, used, _)| used.since > 0)
 }
 
 fn length_of(bytes: usize) -> u32 {
@@ -438,11 +466,11 @@ pub(crate) fn marked_commands(body: &[u8]) -> impl Iterator<Item = (&[u8], bool)
     })
 }
 
-/// Like [`marked_commands`], with the idempotency key and `since` split from each command.
-pub(crate) fn keyed_commands(body: &[u8]) -> impl Iterator<Item = (Option<&[u8]>, Index, &[u8])> {
+/// Like [`marked_commands`], with the idempotency key and its use split from each command.
+pub(crate) fn keyed_commands(body: &[u8]) -> impl Iterator<Item = (Option<&[u8]>, KeyUse, &[u8])> {
     marked_commands(body).map(|(data, keyed)| match split_key(data).filter(|_| keyed) {
-        Some((key, since, data)) => (Some(key), since, data),
-        None => (None, 0, data),
+        Some((key, used, data)) => (Some(key), used, data),
+        None => (None, KeyUse::default(), data),
     })
 }
 
@@ -475,7 +503,7 @@ mod tests {
 
     #[test]
     fn a_command_keeps_its_key() {
-        let keyed = with_key(b"key", 0, b"command").unwrap();
+        let keyed = with_key(b"key", KeyUse::default(), b"command").unwrap();
         let mut packer = Packer::new(V2, 0);
         for (command, keyed) in [(&b"a"[..], false), (&keyed, true), (b"b", false)] {
             packer.push(command, keyed);
@@ -484,16 +512,19 @@ mod tests {
         let Ok(Envelope::Commands(body, _)) = open(&data) else { panic!("not commands") };
         let body = without(&body, &[0]);
         assert_eq!(marked_commands(&body).collect::<Vec<_>>(), [(&keyed[..], true), (b"b", false)]);
-        assert_eq!(split_key(&keyed), Some((&b"key"[..], 0, &b"command"[..])));
+        assert_eq!(split_key(&keyed), Some((&b"key"[..], KeyUse::default(), &b"command"[..])));
         for key in [vec![], vec![7; MAX_KEY + 1]] {
-            assert!(with_key(&key, 0, b"").unwrap_err().contains("1 to 1024 bytes"));
+            assert!(
+                with_key(&key, KeyUse::default(), b"").unwrap_err().contains("1 to 1024 bytes")
+            );
         }
     }
 
     #[test]
     fn only_an_entry_of_version_3_holds_since() {
-        let keyed = with_key(b"key", 7, b"").unwrap();
-        assert_eq!(split_key(&keyed), Some((&b"key"[..], 7, &b""[..])));
+        let used = KeyUse { since: 7, name: NonZeroU32::new(9) };
+        let keyed = with_key(b"key", used, b"").unwrap();
+        assert_eq!(split_key(&keyed), Some((&b"key"[..], used, &b""[..])));
         assert_eq!(split_key(&keyed[..keyed.len() - 1]), None);
         for protocol in [V2, KEY_HORIZON] {
             let mut packer = Packer::new(protocol, 0);

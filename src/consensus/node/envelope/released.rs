@@ -9,7 +9,10 @@ fn commands_have_the_released_bytes_in_each_version() {
         let mut packer = Packer::new(protocol, 0);
         packer.push(b"plain", false);
         for since in [0, BIG].into_iter().take(protocol as usize - 1) {
-            packer.push(&with_key(b"key", since, b"keyed").expect("a valid key"), true);
+            packer.push(
+                &with_key(b"key", KeyUse { since, name: None }, b"keyed").expect("a valid key"),
+                true,
+            );
         }
         let run =
             pb::Run { origin: 7, start: 2, token: BIG, settled: 4, first: 5, count: protocol };

@@ -165,6 +165,9 @@ pub(crate) enum SnapshotEvent {
 pub(crate) enum ComparisonEvent {
     /// The digest of the Store's replies to this entry. It comes before the `Applied` of the entry.
     Replied { index: Index, digest: ReplyDigest },
+    /// The replay from `first` on has led to another state than the copy that this program version has
+    /// kept at its stop. It comes before the `Applied` of the copy's index.
+    OtherState { first: Index, version: u32 },
     /// The result of a `Job::Digest`.
     Digested { round: RoundId, digested: Digested },
     /// The result of a `Job::Keep`: whether the backup is durable.
@@ -330,12 +333,37 @@ pub(crate) struct Proposal {
     pub(crate) again: Again,
     /// The commands of a list have the same deadline, by which the leader recognises the list (R69).
     pub(crate) deadline: Deadline,
+    /// Whether the command belongs to a list that is sent again in its order (R14).
+    pub(crate) is_resumable: bool,
+    /// The node's clock when it took the command, in milliseconds since 1970 (R29).
+    pub(crate) arrived: u64,
 }
 
 impl Proposal {
+    /// A command without a key.
+    pub(crate) fn new(
+        data: Bytes,
+        reply: Reply<Applied>,
+        again: Again,
+        deadline: Deadline,
+    ) -> Self {
+        Self { data, keyed: false, reply, again, deadline, is_resumable: false, arrived: 0 }
+    }
+
+    /// Whether the command must keep its place among the commands around it.
+    pub(crate) fn is_ordered(&self) -> bool {
+        self.is_resumable || self.again == Again::Never
+    }
+
     /// Whether both commands belong to one list.
     pub(crate) fn is_listed_with(&self, other: &Self) -> bool {
-        self.again == Again::Never && other.again == Again::Never && self.deadline == other.deadline
+        self.is_ordered() && other.is_ordered() && self.deadline == other.deadline
+    }
+
+    /// Lets the command be sent only once. Its list then fails with its leader.
+    pub(crate) fn send_once(&mut self) {
+        self.again = Again::Never;
+        self.is_resumable = false;
     }
 
     /// As [`Reply::is_wanted`].

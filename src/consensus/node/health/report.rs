@@ -176,6 +176,7 @@ impl Node {
             leader_says: self.vitals.leader_health(core).filter(|_| !core.hosting.is_hosted()),
             protocol: core.protocol(),
             program_version: core.sessions.current.program(),
+            max_program_version: core.config.max_program_version,
             uses_keys: core.sessions.current.is_keyed(),
             departed: departed(core),
             members: core.membership.as_ref().map_or_else(Vec::new, members),

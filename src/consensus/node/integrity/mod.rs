@@ -36,6 +36,9 @@ impl Node {
         match event {
             E::Replied { index, digest } => comparer.on_replied(core, index, digest),
             E::Digested { round, digested } => comparer.on_digested(core, round, digested),
+            E::OtherState { first, version } => {
+                core.soundness.replies.on_other_state(first, version)
+            }
             E::Compare { reply } => comparer.request(core, reply),
             E::Dropping { index, fields, reply } => {
                 core.on_dropping(comparer.run(), index, fields, reply);

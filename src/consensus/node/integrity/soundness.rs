@@ -167,7 +167,13 @@ impl Soundness {
     }
 
     /// See [`crate::consensus::node::Node::set_past`].
-    pub(in crate::consensus::node) fn set_past(&mut self, build: u32, undo_copy: Option<&str>) {
+    pub(in crate::consensus::node) fn set_past(
+        &mut self,
+        build: u32,
+        copy: Index,
+        undo_copy: Option<&str>,
+    ) {
+        self.replies.copy = copy;
         self.replies.build = build;
         self.replies.undo_copy = undo_copy.map(Box::from);
     }

@@ -11,11 +11,11 @@ use raft_rs::ProgressState;
 
 use super::plan::{Planner, Verdict, may_promote};
 use super::propose;
-use super::roll_call::RollCall;
 use super::target::Target;
 use crate::consensus::node::core::Core;
 use crate::consensus::node::peers::{ApplyLap, Lap};
 use crate::consensus::node::reads::Reads;
+use crate::consensus::node::roll_call::RollCall;
 use crate::types::Member;
 
 /// Starts a new catch-up lap for every member that has reached the target index of its last one.

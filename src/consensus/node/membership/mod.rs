@@ -21,7 +21,6 @@ pub(super) mod placement;
 mod plan;
 mod program;
 pub(super) mod replacement;
-pub(super) mod roll_call;
 mod target;
 pub(crate) mod versions;
 
@@ -34,6 +33,7 @@ use super::event::{Applied, Change, Changed};
 use super::leadership::Leadership;
 use super::proposals::Proposals;
 use super::reads::{Reads, RoundTimeout};
+use super::roll_call::RollCall;
 use super::{conf_change, envelope};
 use crate::base::pb;
 use crate::base::zoo::{self, Bug};
@@ -41,7 +41,6 @@ use crate::call::reply::Reply;
 use crate::error::Error;
 use crate::types::{BackupId, Index, Member, Membership, NodeId, Position, RaftId, Term, eraftpb};
 use plan::{Plan, Planner, Verdict};
-use roll_call::RollCall;
 
 /// The maximum number of queued changes. Further ones are refused as overloaded.
 const MAX_QUEUED: usize = 1024;

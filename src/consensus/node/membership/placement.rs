@@ -16,7 +16,6 @@
 
 use super::plan::{Plan, Planner, Verdict, may_promote};
 use super::propose;
-use super::roll_call::RollCall;
 use super::target::Target;
 use crate::base::pb;
 use crate::base::zoo::{self, Bug};
@@ -24,6 +23,7 @@ use crate::consensus::node::core::Core;
 use crate::consensus::node::hosting::Placement;
 use crate::consensus::node::leadership::Leadership;
 use crate::consensus::node::reads::Reads;
+use crate::consensus::node::roll_call::RollCall;
 use crate::types::{Member, Membership, RaftId};
 
 /// Proposes the next change towards the placement, and returns whether it has.

@@ -16,13 +16,13 @@ use bytes::Bytes;
 use raft_rs::Changer;
 
 use super::describe;
-use super::roll_call::RollCall;
 use super::target::Target;
 use crate::base::pb;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::conf_change;
 use crate::consensus::node::core::Core;
 use crate::consensus::node::event::Change;
+use crate::consensus::node::roll_call::RollCall;
 use crate::error::Error;
 use crate::status::fitness::Unfit;
 use crate::types::{

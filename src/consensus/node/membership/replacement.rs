@@ -39,11 +39,8 @@ pub(in crate::consensus::node) fn apply(core: &mut Core, index: Index, backup: B
     if backup.names_a_file() {
         core.replacements.entries.insert(index, backup);
         core.status_changed = true;
-        // The backup may be of another cluster, whose cursors have the indices that follow (R81). A
-        // hosted group has another id than its former self, which its cursors name.
-        if let Some(term) =
-            core.raw.raft.raft_log.term(index).ok().filter(|_| !core.hosting.is_hosted())
-        {
+        // The backup may be of another cluster, whose cursors have the indices that follow (R81).
+        if let Ok(term) = core.raw.raft.raft_log.term(index) {
             core.sessions.current.recovered_in = term;
             core.report_recovery(term);
         }

@@ -32,13 +32,15 @@ pub(in crate::consensus::node) fn of(core: &Core, id: RaftId) -> Option<Versions
 }
 
 /// The program version that this member reports. While its replay may stop the rollout, that is the
-/// version of the cluster, so that the old program can still start (R57).
+/// version of the cluster, so that the old program can still start (R57). `Config::max_program_version`
+/// lowers it too.
 pub(in crate::consensus::node) fn offered_program(core: &Core) -> u32 {
     let waits_for_groups = core.hosting.replays.is_some();
     if core.soundness.is_checking_replay() || core.keeps_history() || waits_for_groups {
         core.limits.program.min(core.sessions.current.program())
     } else {
-        core.limits.program
+        let cap = core.config.max_program_version.unwrap_or(u32::MAX);
+        core.limits.program.min(cap.max(core.sessions.current.program()))
     }
 }
 
@@ -154,6 +156,17 @@ pub(in crate::consensus::node) fn log_program(core: &Core, version: u32, index: 
         slog::info!(core.logger, "the cluster uses a newer program version from now on: its \
             members can no longer run an older one";
             "program_version" => version, "before" => before, "index" => index);
+    }
+}
+
+/// Warns if `Config::max_program_version` no longer keeps the way back open.
+pub(in crate::consensus::node) fn warn_of_passed_cap(core: &Core) {
+    let version = core.sessions.current.program();
+    if core.config.max_program_version.is_some_and(|cap| cap < version) && !core.hosting.is_hosted()
+    {
+        slog::warn!(core.logger, "Config::max_program_version is below the version of the cluster, \
+            so no program of that version can come back: raise or remove the setting";
+            "program_version" => version);
     }
 }
 

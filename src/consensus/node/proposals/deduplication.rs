@@ -91,6 +91,8 @@ fn appended_replies(
             // This retry was too old to deduplicate, and was not applied. An earlier attempt may
             // have been, so the caller gets "outcome unknown" unless that response still arrives.
             Some(Refusal::Late) if p.reply.is_in_doubt() => drop(p),
+            // A later command of its list may have been applied.
+            Some(Refusal::Late) if p.is_resumable => p.reply.send(Err(Error::Dropped)),
             Some(Refusal::Late) => proposals.retry(p, Error::Dropped),
         }
     }

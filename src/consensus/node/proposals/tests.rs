@@ -17,13 +17,7 @@ fn ample_room() -> usize {
 }
 
 fn plain(reply: Reply<Applied>) -> Proposal {
-    Proposal {
-        data: Bytes::new(),
-        keyed: false,
-        reply,
-        again: Again::Never,
-        deadline: Deadline::UNKNOWN,
-    }
+    Proposal::new(Bytes::new(), reply, Again::Never, Deadline::UNKNOWN)
 }
 
 fn propose(p: &mut Proposals, data: &[u8]) -> Waiter<Applied> {

@@ -46,16 +46,7 @@ impl Cluster {
     fn propose_as(&mut self, id: NodeId, command: &str, again: Again) {
         let reply = self.call(&format!("propose {command}"), Answer::Applied);
         let data = command.to_owned().into();
-        self.push(
-            id,
-            Event::Propose(Proposal {
-                data,
-                keyed: false,
-                reply,
-                again,
-                deadline: Deadline::UNKNOWN,
-            }),
-        );
+        self.push(id, Event::Propose(Proposal::new(data, reply, again, Deadline::UNKNOWN)));
     }
 
     /// Proposes a command through node 1, and drives that node. Its messages stay in the network.

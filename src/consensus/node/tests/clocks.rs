@@ -27,6 +27,8 @@ fn time_after_a_command(c: &mut Cluster) -> u64 {
     c.persist(1, "a");
     c.drive(1);
     c.stabilize();
+    // A leader whose clock is ahead first asks for new reports.
+    c.tick_all(2);
     assert!(matches!(c.answers()[..], [(_, Ok(_))]), "the command waits");
     c.core(1).sessions.current.time()
 }
@@ -61,7 +63,37 @@ fn r29_one_wrong_clock_neither_moves_nor_stops_the_agreed_time() {
 fn r29_a_jump_of_the_leaders_clock_between_two_reports_does_not_carry_over() {
     let mut c = elected(&[NOW; 3]);
     c.at(1).now.wall_millis = NOW + YEAR;
-    assert_eq!(time_after_a_command(&mut c), NOW + 100 + 250, "one tick, and the slack");
+    // The estimates advance with the two ticks for which the command waits.
+    assert_eq!(time_after_a_command(&mut c), NOW + 250 + 200);
+}
+
+#[test]
+fn r29_reports_that_have_waited_through_a_stall_backdate_no_command() {
+    let mut c = elected(&[NOW; 3]);
+    (0..c.core(1).config.heartbeat_tick)
+        .for_each(|_| [3, 2, 1].into_iter().for_each(|id| c.tick(id)));
+    let waiting = c.stabilize_except(|packet| packet.to == 1);
+    assert_eq!(waiting.len(), 2);
+    set_clocks(&mut c, &[NOW + 6000; 3]);
+    let last = c.core(1).last_index();
+    c.persist(1, "a");
+    c.drive(1);
+    waiting.into_iter().for_each(|packet| c.deliver(packet));
+    c.drive(1);
+    assert_eq!(c.core(1).last_index(), last, "the command waits");
+
+    c.tick_all(2);
+    assert!(matches!(c.answers()[..], [(_, Ok(_))]));
+    assert_eq!(c.core(1).sessions.current.time(), NOW + 6000);
+}
+
+#[test]
+fn r29_a_leader_whose_clock_is_proven_to_be_ahead_delays_no_further_command() {
+    let mut c = elected(&[NOW + YEAR, NOW, NOW]);
+    time_after_a_command(&mut c);
+    let last = c.core(1).last_index();
+    c.append("b");
+    assert_eq!(c.core(1).last_index(), last + 1);
 }
 
 #[test]

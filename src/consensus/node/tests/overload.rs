@@ -41,7 +41,7 @@ fn offer(
     let proposal = |number| {
         let (reply, waiter) = reply(None);
         let data = format!("{name}{number}").into();
-        (Proposal { data, keyed: false, reply, again: again.clone(), deadline }, waiter)
+        (Proposal::new(data, reply, again.clone(), deadline), waiter)
     };
     let (proposals, waiters) = (0..count).map(proposal).unzip();
     c.event(1, Event::ProposeAll(proposals));
@@ -112,10 +112,7 @@ fn r69_an_overloaded_leader_refuses_only_what_is_near_its_deadline_and_certainly
     reply.doubt();
     let deadline = Deadline::after(c.at(1).next_tick(), Duration::ZERO);
     let data = "retry".into();
-    c.event(
-        1,
-        Event::Propose(Proposal { data, keyed: false, reply, again: Again::Never, deadline }),
-    );
+    c.event(1, Event::Propose(Proposal::new(data, reply, Again::Never, deadline)));
 
     work_until_tick(&mut c, 4);
     let refused = shed(&mut late);

@@ -13,7 +13,7 @@
 
 use std::time::Duration;
 
-use crate::consensus::node::event::{Again, Proposal};
+use crate::consensus::node::event::Proposal;
 
 /// What each open batch adds to the pause.
 const PAUSE: Duration = Duration::from_millis(2);
@@ -25,7 +25,7 @@ const MAX_ORDERED_BYTES: usize = 64 << 10;
 /// batch are sent one request after the other (R14), so large lists would wait for each other. Small
 /// ones must share, because they can be as frequent as single commands.
 pub(crate) fn may_share(proposals: &[Proposal]) -> bool {
-    let ordered = proposals.iter().filter(|p| p.again == Again::Never);
+    let ordered = proposals.iter().filter(|p| p.is_ordered());
     ordered.map(|p| p.data.len()).sum::<usize>() <= MAX_ORDERED_BYTES
 }
 

@@ -16,7 +16,7 @@ use crate::call::reply::batch::{self, BatchWaiter};
 use crate::consensus::node::envelope;
 use crate::consensus::node::event::{Again, Applied, Proposal};
 use crate::consensus::replica::outcomes;
-use crate::error::{Error, Result};
+use crate::error::{Error, Outcome, Result};
 use crate::types::deadline::Deadline;
 use crate::types::sessions::{self, Sender, SessionId};
 
@@ -52,7 +52,7 @@ pub(super) fn split(proposals: Vec<Proposal>, message_size: u64) -> Vec<Vec<Prop
 }
 
 /// Encodes one request. The numbered proposals must all be of one session, because the request
-/// names only that of the first.
+/// names only that of the first. Either all proposals are resumable, or none.
 pub(crate) fn pack(proposals: &[Proposal]) -> pb::Propose {
     let session = proposals.iter().find_map(|p| {
         let Again::Of(sender, _) = &p.again else { return None };
@@ -64,7 +64,8 @@ pub(crate) fn pack(proposals: &[Proposal]) -> pb::Propose {
     let numbers =
         if session.is_some() { proposals.iter().map(number).collect() } else { Vec::new() };
     let keyed = (0..).zip(proposals).filter(|(_, p)| p.keyed).map(|(place, _)| place).collect();
-    pb::Propose { commands: shared_data(proposals), session, numbers, keyed }
+    let is_ordered = proposals.first().is_some_and(|first| first.is_resumable);
+    pb::Propose { commands: shared_data(proposals), session, numbers, keyed, is_ordered }
 }
 
 /// The first clone of a `Bytes` allocates its reference count, so short commands share one buffer.
@@ -90,7 +91,7 @@ pub(crate) fn unpack(
     deadlines: impl Iterator<Item = Deadline>,
     mut admit: impl FnMut(&[u8], bool) -> Result<()>,
 ) -> (Vec<Proposal>, BatchWaiter<Applied>) {
-    let pb::Propose { commands, session, numbers, keyed } = request;
+    let pb::Propose { commands, session, numbers, keyed, is_ordered } = request;
     // The numbers come from the network. If one is invalid, all commands of the request are
     // refused.
     let is_possible =
@@ -107,6 +108,10 @@ pub(crate) fn unpack(
     let mut proposals = Vec::with_capacity(commands.len());
     let numbers = numbers.into_iter().chain(iter::repeat(0));
     let (replies, waiter) = batch::replies(commands.len(), outcomes::outcome_in);
+    // A refused command comes again if the response is lost, so no later command may precede it.
+    if is_ordered {
+        waiter.end_at(|error| error.outcome() == Outcome::NotApplied);
+    }
     let numbers_and_deadlines = numbers.zip(deadlines);
     let commands = (0..).zip(commands).zip(numbers_and_deadlines).zip(replies);
     for (((place, data), (number, deadline)), reply) in commands {
@@ -125,7 +130,12 @@ pub(crate) fn unpack(
             Some(sender) if number > 0 => Again::Of(sender.clone(), number),
             _ => Again::Never,
         };
-        proposals.push(Proposal { data, keyed, reply, again, deadline });
+        let is_resumable = is_ordered && again != Again::Never;
+        proposals.push(Proposal {
+            keyed,
+            is_resumable,
+            ..Proposal::new(data, reply, again, deadline)
+        });
     }
     (proposals, waiter)
 }

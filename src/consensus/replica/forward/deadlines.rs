@@ -47,10 +47,8 @@ mod tests {
     fn r69_the_time_left_arrives_and_all_else_is_unknown() {
         let second = Duration::from_secs(1);
         let at = |seconds| Deadline::after(Duration::ZERO, seconds * second);
-        let proposal = |deadline| {
-            let reply = Reply::to_nobody();
-            Proposal { data: Bytes::new(), keyed: false, reply, again: Again::Never, deadline }
-        };
+        let proposal =
+            |deadline| Proposal::new(Bytes::new(), Reply::to_nobody(), Again::Never, deadline);
         let order = encode(&[at(9), at(1), Deadline::UNKNOWN].map(proposal), 5 * second);
         assert_eq!(order, b"time-left\n\xa0\x0f\0\0\x01\0\0\0\0\0\0\0"[..]);
 

@@ -18,16 +18,7 @@ fn leader() -> Leader {
 
 fn proposal(size: usize, again: Again) -> (Proposal, Waiter<Applied>) {
     let (reply, waiter) = reply(None);
-    (
-        Proposal {
-            data: vec![0; size].into(),
-            keyed: false,
-            reply,
-            again,
-            deadline: Deadline::UNKNOWN,
-        },
-        waiter,
-    )
+    (Proposal::new(vec![0; size].into(), reply, again, Deadline::UNKNOWN), waiter)
 }
 
 fn numbered() -> Again {
@@ -131,7 +122,7 @@ fn a_command_with_a_number_comes_back_when_its_outcome_is_in_doubt() {
 fn the_leader_unpacks_numbers_and_keys_as_they_were_packed() {
     let (mut keyed, _waiter) = proposal(0, numbered());
     (keyed.data, keyed.keyed) =
-        (crate::consensus::node::envelope::with_key(b"k", 0, b"c").unwrap(), true);
+        (crate::consensus::node::envelope::with_key(b"k", Default::default(), b"c").unwrap(), true);
     let sent = [proposal(1, Again::Never).0, proposal(5000, Again::Never).0, keyed];
     let (received, _) = commands::unpack(
         commands::pack(&sent),
@@ -223,4 +214,42 @@ fn r69_the_later_requests_of_a_list_are_not_sent_once_a_command_is_shed() {
     assert!(rest.request().is_none());
     let is_shed = |waiter: &mut Waiter<_>| waiter.answer().unwrap().is_err_and(|e| e.is_shed());
     assert_eq!(Vec::from_iter(waiters.iter_mut().map(is_shed)), [false, true, true, true, true]);
+}
+
+/// The commands of a resumable list, with sizes from 1 on.
+fn resumable(count: usize) -> (Vec<Proposal>, Vec<Waiter<Applied>>) {
+    let command = |size| {
+        let (proposal, waiter) = proposal(size, numbered());
+        (Proposal { is_resumable: true, ..proposal }, waiter)
+    };
+    (1..=count).map(command).unzip()
+}
+
+#[test]
+fn r14_a_list_is_sent_again_from_its_first_command_without_an_outcome() {
+    let unknown = || Err(Error::unknown("the leader has gone"));
+    for (response, expected) in [
+        (lost(), vec![1, 2, 3]),
+        (proposed([applied(5), unknown(), Err(Error::NoLeader)]), vec![2, 3]),
+        (proposed([Err(Error::shed()), Err(Error::Dropped), Err(Error::NoLeader)]), vec![2, 3]),
+        (proposed([Err(Error::Dropped), applied(5), unknown()]), vec![3]),
+    ] {
+        let (list, _waiters) = resumable(3);
+        let events = run(Forward::Propose(list), [response]);
+        let [Event::ProposeAll(again)] = &events[..] else { panic!("{events:?}") };
+        assert_eq!(Vec::from_iter(again.iter().map(|p| p.data.len())), expected);
+    }
+}
+
+#[test]
+fn r14_a_leader_appends_nothing_behind_a_command_that_may_come_again() {
+    for error in [Error::TooLarge { size: 2, limit: 1 }, Error::not_ready("held")] {
+        let (list, _waiters) = resumable(3);
+        let request = commands::pack(&list);
+        let mut error = Some(error);
+        let admit = |data: &[u8], _| error.take_if(|_| data.len() == 2).map_or(Ok(()), Err);
+        let (admitted, _waiter) =
+            commands::unpack(request, std::iter::repeat(Deadline::UNKNOWN), admit);
+        assert_eq!(Vec::from_iter(admitted.iter().map(|p| p.reply.begin())), [true, false]);
+    }
 }

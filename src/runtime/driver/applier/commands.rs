@@ -74,6 +74,10 @@ impl<S: Store> Task<S> {
             if self.replay.includes(rest[0].index) {
                 let logger = &self.shared.replica.logger;
                 count = count.min(self.replay.begin_step(rest, self.applied, logger));
+                // A batch ends at the index of the state that the last stop has kept.
+                if let Some(stopped) = self.stopped.as_ref().filter(|s| rest[0].index <= s.index) {
+                    count = count.min(rest.partition_point(|entry| entry.index <= stopped.index));
+                }
             }
             // Entries that have lacked space are not done, and come up again in the next pass.
             done += self.apply_batch(&mut rest[..count]).await?;
@@ -130,6 +134,9 @@ impl<S: Store> Task<S> {
             // The entry is listed for a skip, but the Store can apply it.
             self.failures.note_success(self.applied).await;
             return Err(skip::needless(first));
+        }
+        if self.stopped.is_some() {
+            Box::pin(self.check_stopped()).await;
         }
         self.report_applied(work, has_digests)?;
         self.batches += 1;

@@ -32,7 +32,7 @@ use crate::runtime::driver::replica_handle::ReplicaHandle;
 use crate::runtime::host::rates::RateLimit;
 use crate::storage::vfs::check_descriptors;
 use crate::store::Store;
-use crate::store::digest::{DigestView, IN_PLACE};
+use crate::store::digest::{DigestView, IN_PLACE, Terms};
 use crate::types::digest::RoundId;
 
 /// The most digests that run at once, including cancelled ones whose views hang.
@@ -124,11 +124,11 @@ impl<S: Store> Task<S> {
             let has_newer_term = shared.replica.status.borrow().term > round.term;
             is_slow && (has_newer_term || shared.queue.is_closed())
         };
-        let is_cancelled = Box::new(is_outdated.clone());
         // A Store that hashes its state in place reads this task-local value.
-        let call = self.read_state(is_slow, move |store| {
-            IN_PLACE.scope((round.format(), is_cancelled), store.digest()).boxed()
-        });
+        let terms: Terms = (round.format(), Arc::new(is_outdated.clone()));
+        let call =
+            AssertUnwindSafe(IN_PLACE.scope(terms, async { self.store.digest().await }).boxed())
+                .catch_unwind();
 
         match self.shared.slow_calls.watch("digest", round.index, 0, call).await {
             Ok(Ok(view)) => view.ok_or(Digested::Unsupported),

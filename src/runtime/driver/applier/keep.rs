@@ -9,6 +9,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::atomic::Ordering::Relaxed;
 
+use futures::FutureExt;
 use slog::{error, warn};
 
 use super::Task;
@@ -30,7 +31,7 @@ impl<S: Store> Task<S> {
             Some(reason) => Ok(Err(Error::fatal(reason))),
             None => {
                 self.name_writer(&membership);
-                let call = self.read_state(self.is_slow_to_read(), |store| store.capture());
+                let call = AssertUnwindSafe(async { self.store.capture().await }).catch_unwind();
                 self.shared.slow_calls.watch("capture", position.index, 0, call).await
             }
         };

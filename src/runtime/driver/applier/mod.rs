@@ -38,6 +38,7 @@ pub(crate) mod queue;
 pub(crate) mod reentry;
 mod replay;
 mod slow_calls;
+pub(crate) mod stopped;
 pub(crate) mod thread;
 mod whole_state;
 
@@ -53,6 +54,7 @@ use super::replica_handle::ReplicaHandle;
 use super::resources::StoreDisk;
 use crate::base::protocol::SKIPS_BY_COMMAND;
 use crate::base::tasks;
+use crate::config::Config;
 use crate::consensus::node::Boot;
 use crate::consensus::node::effect::{Committed, Job};
 use crate::consensus::node::event::{Event, StoreEvent};
@@ -67,6 +69,7 @@ use failures::{Failures, Watchdog};
 use queries::Reader;
 use queue::ApplyQueue;
 use slow_calls::SlowCallMonitor;
+use stopped::Stopped;
 
 /// The task yields to its runtime after this many proposals and queries.
 const WORK_PER_YIELD: usize = 4096;
@@ -85,6 +88,8 @@ pub(crate) struct Origin {
     pub(crate) held: Held,
     /// The advice about an undo copy that release 0.5 has left.
     pub(crate) undo_copy: Option<String>,
+    /// The state that another program has kept at its stop, if the replay reaches it.
+    pub(crate) stopped: Option<Box<Stopped>>,
 }
 
 impl Origin {
@@ -96,7 +101,7 @@ impl Origin {
         boot: &Boot,
         notes: Notes,
         undo_copy: Option<String>,
-        skip_apply: &[Index],
+        config: &Config,
     ) -> Result<Self> {
         // A Store in memory starts empty. The node then sends it the snapshot and the log.
         let applied = boot.store_applied.unwrap_or(0);
@@ -111,9 +116,13 @@ impl Origin {
             protocol: boot.membership.as_ref().map_or(SKIPS_BY_COMMAND, |m| m.protocol),
         };
 
-        let (add, remove) = Skips::new(skip_apply, &found, held).admit()?;
+        let (add, remove) = Skips::new(&config.skip_apply, &found, held).admit()?;
         notes.change(&add, &remove)?;
-        Ok(Self { applied, last, notes, found, held, undo_copy })
+
+        let stopped = Stopped::of_other_program(&notes, config.program_version)?;
+        let is_replayed = |stopped: &Stopped| (held.floor + 1..=last).contains(&stopped.index);
+        let stopped = stopped.filter(is_replayed).map(Box::new);
+        Ok(Self { applied, last, notes, found, held, undo_copy, stopped })
     }
 }
 
@@ -174,7 +183,7 @@ impl Applier {
     fn task<S: Store>(
         self: &Arc<Self>,
         store: S,
-        origin: Origin,
+        mut origin: Origin,
         holds: mpsc::Sender<()>,
     ) -> BoxFuture<'static, Option<S>> {
         #[cfg(feature = "archive")]
@@ -188,6 +197,8 @@ impl Applier {
         let task = Task {
             replay: replay::Replay::new(origin.held.floor, origin.last),
             applied: origin.applied,
+            stopped: origin.stopped.take(),
+            notes: origin.notes.clone(),
             failures: Failures::new(self.clone(), origin, store.applied().is_some()),
             store: Arc::new(store),
             blocks,
@@ -289,6 +300,7 @@ async fn supervise<S: Store>(mut task: Task<S>, mut exit: ExitGuard) -> Option<S
     let ran = ran.map_err(|error| fatal.report(error));
     if ran.is_ok() {
         task.reader().drain_queries().await;
+        Box::pin(task.keep_stopped()).await;
     }
 
     // Background file writes must end before the data directory is unlocked.
@@ -314,6 +326,9 @@ struct Task<S> {
     deadline: Option<u64>,
     failures: Failures,
     replay: replay::Replay,
+    /// The state at the last stop, until the replay is compared with it.
+    stopped: Option<Box<Stopped>>,
+    notes: Notes,
     /// Queries that did not complete on their first poll.
     queries: JoinSet<()>,
     /// Background file operations, such as writing a snapshot.

@@ -30,6 +30,10 @@ impl Replay {
         Self { floor, last, logged: None }
     }
 
+    pub(super) fn first(&self) -> Index {
+        self.floor + 1
+    }
+
     #[inline]
     pub(super) fn includes(&self, index: Index) -> bool {
         index <= self.last

@@ -10,9 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use futures::FutureExt;
-use futures::future::BoxFuture;
 use slog::{info, warn};
-use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -20,12 +18,11 @@ use super::failures::shortage::{Shortage, lack_in};
 use super::{Applier, Task, still_shared};
 use crate::base::lock::lock;
 use crate::base::protocol::STRICT_FIELDS;
-use crate::base::system;
 use crate::base::tasks;
 use crate::consensus::node::event::Purpose;
 use crate::consensus::node::event::Work;
 use crate::consensus::node::event::{Event, SnapshotEvent};
-use crate::consensus::replica::batch::{Panic, panicked, reason_of};
+use crate::consensus::replica::batch::{panicked, reason_of};
 use crate::consensus::replica::suspects::{Culprit, Failure};
 use crate::consensus::replica::whole_state::{
     RestoreFailed, check_backup_index, check_restore, check_sync,
@@ -81,7 +78,7 @@ impl<S: Store> Task<S> {
         }
 
         self.name_writer(&membership);
-        let call = self.read_state(is_slow, |store| store.capture());
+        let call = AssertUnwindSafe(async { self.store.capture().await }).catch_unwind();
         let reason = match slow_calls.watch("capture", position.index, 0, call).await {
             Ok(Ok(capture)) => {
                 return self.in_background(move |dir, replica| {
@@ -145,23 +142,6 @@ impl<S: Store> Task<S> {
                 drop(replica.ask(replica.config.request_timeout, take).await)
             });
         }
-    }
-
-    /// Makes a call that reads the whole state. A slow one runs on a blocking thread, because the
-    /// callers of this node share the runtime with the Store.
-    pub(super) async fn read_state<T: Send + 'static>(
-        &self,
-        is_slow: bool,
-        call: impl for<'a> FnOnce(&'a S) -> BoxFuture<'a, Result<T>> + Send + 'static,
-    ) -> Result<Result<T>, Panic> {
-        let store = self.store.clone();
-        let call = AssertUnwindSafe(async move { call(&store).await }).catch_unwind();
-        if !is_slow || system::is_simulated() {
-            return call.await;
-        }
-        let runtime = Handle::current();
-        let called = tasks::blocking(move || runtime.block_on(call)).await;
-        called.unwrap_or_else(|reason| Ok(Err(Error::fatal(reason))))
     }
 
     /// Has a durable Store sync its state, so that the log can be compacted without a snapshot

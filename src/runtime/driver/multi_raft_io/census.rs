@@ -178,6 +178,8 @@ impl Census {
     /// The detail of each alarm; None if it is not raised. A problem that is younger than `grace`
     /// is left out, because every new group begins without a leader. So are the `hidden` groups.
     ///
+    /// `word` makes the text that an alarm shows for a cause.
+    ///
     /// The raised ones come first. In another order, the node would be healthy for a moment when
     /// its groups change from one level to another.
     pub(crate) fn alarms(
@@ -185,6 +187,7 @@ impl Census {
         grace: Duration,
         hidden: &[GroupId],
         name_of: impl Fn(GroupId) -> String,
+        word: fn(&str) -> String,
     ) -> [(Kind, Option<String>); 3] {
         let problems = lock(&self.problems);
         let unreported = lock(&self.unreported);
@@ -199,7 +202,7 @@ impl Census {
                     causes.entry(cause).or_default().push(group);
                 }
             }
-            (kind, causes.into_iter().map(|(cause, groups)| (cause.to_owned(), groups)).collect())
+            (kind, causes.into_iter().map(|(cause, groups)| (word(cause), groups)).collect())
         });
         drop((problems, unreported));
 
@@ -272,7 +275,8 @@ fn groups_with_one_cause_are_counted_together_however_long_they_have_had_it() {
         };
         census.on_status(group, &status, &[], false);
     }
-    let [(_, unavailable), ..] = census.alarms(Duration::ZERO, &[], |group| format!("g{group}"));
+    let [(_, unavailable), ..] =
+        census.alarms(Duration::ZERO, &[], |group| format!("g{group}"), str::to_owned);
     assert_eq!(unavailable.as_deref(), Some("5 groups, such as g1, g2, g3: no leader is known"));
 }
 
@@ -281,7 +285,7 @@ fn an_alarm_is_raised_before_that_of_another_level_is_cleared() {
     let census = Census::default();
     for (level, kind) in ALARMS {
         census.report(7, level, "a cause".to_owned());
-        let alarms = census.alarms(Duration::ZERO, &[], |_| String::new());
+        let alarms = census.alarms(Duration::ZERO, &[], |_| String::new(), str::to_owned);
         assert!(matches!(alarms, [(first, Some(_)), (_, None), (_, None)] if first == kind));
     }
 }

@@ -15,6 +15,7 @@ use super::Hub;
 use super::files::Files;
 use super::hosted::{Launch, Stopper};
 use crate::base::lock::lock;
+use crate::base::system;
 use crate::base::tasks;
 use crate::consensus::multi_raft::slot::Port;
 use crate::consensus::node::Node;
@@ -107,6 +108,10 @@ impl ReplicaPort {
 }
 
 impl Port for ReplicaPort {
+    fn wall_millis(&self) -> Option<u64> {
+        u64::try_from(system::wall_clock().as_millis()).ok()
+    }
+
     fn collect(&mut self, empty: &mut Input) {
         self.parts.replica.inbox.take_and_arm(empty, &self.bell);
         self.count(empty);

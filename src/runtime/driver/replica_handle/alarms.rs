@@ -35,6 +35,8 @@ pub(super) struct Alarms {
     pub(super) of_node: Mutex<Vec<Alarm>>,
     /// The detail of each alarm that the driver has raised.
     raised: Mutex<LiteMap<Kind, String>>,
+    /// The details of the alarms about the groups, without the texts of the program.
+    public: Mutex<LiteMap<Kind, String>>,
     /// When each of [`OFTEN_BRIEF`] was last raised, until its warning is due.
     unwarned: Mutex<LiteMap<Kind, Instant>>,
     /// With many groups: how many failures the weakest one tolerates.
@@ -54,6 +56,21 @@ impl ReplicaHandle {
 
     pub(crate) fn health_in(&self, status: &Status, audience: Audience) -> HealthReport {
         self.caveats(status).apply(status.health_for(audience, &self.alarms(status)))
+    }
+
+    /// The status and the health, without the texts of the program's errors and panics.
+    pub(crate) fn public(&self, status: Status, audience: Audience) -> (Status, HealthReport) {
+        let alarms = self.alarms(&status);
+        let status =
+            status.into_public(alarms, |kind| lock(&self.alarms.public).get(&kind).cloned());
+        let health = self.caveats(&status).apply(status.health_for(audience, &status.alarms));
+        (status, health)
+    }
+
+    /// Sets what [`ReplicaHandle::public`] shows for an alarm about the groups.
+    #[cfg(feature = "groups")]
+    pub(crate) fn set_public_detail(&self, kind: Kind, detail: Option<String>) {
+        lock(&self.alarms.public).extend(detail.map(|detail| (kind, detail)));
     }
 
     /// What the health report must add to the status: fewer tolerated failures (`spare`) because of

@@ -264,7 +264,7 @@ fn read<T: DeserializeOwned>(bytes: &[u8], located: Located<'_>) -> Result<T, St
     let mut reader = Deserializer::from_read_ref(value);
     reader.set_max_depth(MAX_STORED_DEPTH);
 
-    match with_stack(depth, || dropped::deserialize(&mut reader, notes, style, counts)) {
+    match with_stack(depth, || dropped::deserialize((&mut reader, value), notes, style, counts)) {
         Ok(value) => Ok(value),
         Err(error) => {
             // The type may have changed into one that reads only an array, not a packed list.

@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::StateMachine;
 use super::shape::state_digest;
 use crate::error::{Error, Result};
-use crate::store::digest::{DigestView, StateHasher};
+use crate::store::digest::{DigestView, StateHasher, Terms};
 use crate::store::stream::BoxError;
 
 impl StateHasher<'_> {
@@ -50,13 +50,9 @@ impl StateHasher<'_> {
     }
 }
 
-/// Returns the view for a comparison. The caller holds the lock of `state`, so a state without a
-/// cheap copy is hashed at once and at full speed.
-pub(super) fn view_of<M: StateMachine>(state: &M) -> Result<DigestView> {
-    if let Some(view) = state.view() {
-        return Ok(DigestView::new(move |hasher| view.feed_digest(hasher)));
-    }
-    DigestView::in_place(|hasher| state.feed_digest(hasher))
+/// Hashes a state without a cheap copy at once and at full speed, because the caller holds its lock.
+pub(super) fn in_place<M: StateMachine>(state: &M, terms: Option<Terms>) -> Result<DigestView> {
+    DigestView::in_place(terms, |hasher| state.feed_digest(hasher))
         .map_err(|reason| Error::fatal(format!("the state cannot be hashed: {reason}")))
 }
 

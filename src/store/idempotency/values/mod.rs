@@ -8,8 +8,9 @@
 //! *digest* with each key: a hash of the decoded value.
 //!
 //! Invariants:
-//! - A command is refused only if one program has computed both digests, under one agreed version.
-//!   A later version may build another command for the same request.
+//! - A command with another digest never gets the stored reply. It is rejected only if one program
+//!   has computed both digests, under one agreed version. Otherwise its outcome is unknown, because
+//!   a later version may build another command for the same request.
 //! - A digest is never the `check` of a key, which a later Store would compare with a hash of bytes.
 
 use std::collections::VecDeque;
@@ -19,12 +20,13 @@ use std::panic::catch_unwind;
 use super::record::Kept;
 use crate::base::pb::{self, kept::Answer};
 use crate::base::protocol::COMMAND_DIGESTS;
+use crate::error::legacy::{KEY_DISPUTED, KEY_REUSED};
 use crate::store::Command;
 use crate::store::digest::CommandHasher;
 use crate::store::skipping::Handling;
 use crate::types::generated_key::is_generated;
 
-/// The digest to store with the key of this command. 32 bits fit into the padding of a [`Kept`].
+/// The digest to store with the key of this command.
 pub(crate) fn digest(hasher: CommandHasher, command: &Command<'_>) -> Option<NonZeroU32> {
     // A key that a `Client` has generated never comes with another command.
     if command.key.is_some_and(is_generated) {
@@ -42,24 +44,29 @@ pub(crate) fn digest(hasher: CommandHasher, command: &Command<'_>) -> Option<Non
     NonZeroU32::new((digest ^ (digest >> 32)) as u32)
 }
 
+/// Whether two digests or two names are known, and differ.
+pub(crate) fn are_different(first: Option<NonZeroU32>, now: Option<NonZeroU32>) -> bool {
+    first.zip(now).is_some_and(|(first, now)| first != now)
+}
+
 /// How the cache compares commands. By default it does not.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Comparison {
-    /// Identifies the program and the agreed version of all digests in the cache.
+    /// Identifies the program and the agreed version of the digests that are not foreign.
     id: u64,
     /// The hasher of this program, and its `Config::program_version`.
     pub(super) program: Option<(CommandHasher, u32)>,
 }
 
 impl Comparison {
-    /// Forgets the digests of `keys`, unless they can be compared with that of `command`.
+    /// Marks the digests of `keys` as foreign, if `command` has another program or agreed version.
     pub(super) fn prepare(&mut self, command: &Command<'_>, keys: &mut VecDeque<Kept>) {
         let Some((hasher, version)) = self.program else { return };
         // The agreed version is behind that of the program only during a rollout.
         let behind = version.wrapping_sub(command.context.program);
         let id = hasher.id(version).wrapping_add(behind.into());
         if id != self.id {
-            keys.iter_mut().for_each(|kept| kept.digest = None);
+            keys.iter_mut().for_each(|kept| kept.is_digest_foreign = true);
             self.id = id;
         }
     }
@@ -68,28 +75,42 @@ impl Comparison {
         digest(self.program?.0, command)
     }
 
-    /// Whether `command` is certainly not the one with which the key came first.
-    pub(super) fn differs(&self, kept: &Kept, command: &Command<'_>) -> bool {
-        kept.digest.is_some_and(|first| self.digest(command).is_some_and(|now| now != first))
+    /// The rejection for `command`, if it differs from the one with which the key came first.
+    pub(super) fn refusal(&self, kept: &Kept, command: &Command<'_>) -> Option<&'static str> {
+        let differs = kept.digest.is_some() && are_different(kept.digest, self.digest(command));
+        differs.then_some(if kept.is_digest_foreign { KEY_DISPUTED } else { KEY_REUSED })
     }
 
-    /// The record of a snapshot with the digests of these keys, if any has one.
+    /// The record of a snapshot with the digests and the names of these keys, if any has one. It has
+    /// up to three columns, each with a number for every key: own digests, foreign ones, and names.
     pub(super) fn record(&self, keys: &VecDeque<Kept>) -> Option<pb::Kept> {
-        keys.iter().any(|kept| kept.digest.is_some()).then(|| {
-            let digests = keys.iter().map(|kept| kept.digest.map_or(0, NonZeroU32::get));
-            let bytes: Vec<u8> = digests.flat_map(u32::to_le_bytes).collect();
-            let answer = Some(Answer::Reply(bytes.into()));
-            pb::Kept { check: self.id, answer, ..pb::Kept::default() }
-        })
+        let columns: [fn(&Kept) -> Option<NonZeroU32>; 3] = [
+            |kept| kept.digest.filter(|_| !kept.is_digest_foreign),
+            |kept| kept.digest.filter(|_| kept.is_digest_foreign),
+            |kept| kept.name,
+        ];
+        let last =
+            columns.iter().rposition(|column| keys.iter().any(|kept| column(kept).is_some()))?;
+        let numbers = columns[..=last].iter().flat_map(|column| keys.iter().map(column));
+        let bytes =
+            Vec::from_iter(numbers.flat_map(|n| n.map_or(0, NonZeroU32::get).to_le_bytes()));
+        let answer = Some(Answer::Reply(bytes.into()));
+        Some(pb::Kept { check: self.id, answer, ..pb::Kept::default() })
     }
 }
 
-/// The inverse of [`Comparison::record`]: puts the digests into `keys`. The result has no hasher,
-/// only the id of the program that has computed the digests.
+/// The inverse of [`Comparison::record`]: puts the digests and the names into `keys`. The result has
+/// no hasher, only the id of the program that has computed the digests.
 pub(super) fn restore(record: pb::Kept, keys: &mut VecDeque<Kept>) -> Comparison {
     if let Some(Answer::Reply(bytes)) = &record.answer {
-        for (kept, digest) in keys.iter_mut().zip(bytes.as_chunks::<4>().0) {
-            kept.digest = NonZeroU32::new(u32::from_le_bytes(*digest));
+        let count = keys.len();
+        for (at, kept) in keys.iter_mut().enumerate() {
+            let [own, foreign, name] = [0, 1, 2].map(|column| {
+                NonZeroU32::new(u32::from_le_bytes(*bytes.as_chunks().0.get(column * count + at)?))
+            });
+            kept.digest = own.or(foreign);
+            kept.is_digest_foreign = foreign.is_some();
+            kept.name = name;
         }
     }
     Comparison { id: record.check, program: None }

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
+use crate::error::legacy::{KEY_DISPUTED, KEY_REUSED};
 use crate::state::typed::remote::encode_command;
 use crate::state::typed::{Codec, Machine, MessagePack, StateMachine};
 use crate::store::digest::of_last_batch;
 use crate::store::idempotency::IdempotentStore;
-use crate::store::idempotency::cache::KEY_REUSED;
 use crate::store::stream::Snapshot;
 use crate::store::{Command, Context, Store};
 
@@ -54,17 +54,27 @@ fn put(bytes: &[u8]) -> Vec<u8> {
 /// Applies a command in an entry of this protocol version, always with the same key. Returns
 /// whether it was refused.
 async fn refuses(replica: &mut Replica, protocol: u32, data: &[u8]) -> bool {
-    refuses_in(replica, Context { protocol, ..Context::at(1, 1, 1000) }, data).await
+    let command = Command::new(data, Context { protocol, ..Context::at(1, 1, 1000) });
+    refusal(replica, command).await.inspect(|reason| assert_eq!(reason, KEY_REUSED)).is_some()
 }
 
-async fn refuses_in(replica: &mut Replica, context: Context, data: &[u8]) -> bool {
-    let command = Command::new(data, context);
-    let answer = replica.apply_commands(&[command.with_key(b"key")]).await.pop().unwrap();
-    if matches!(&answer, Err(Error::Rejected(reason)) if reason == KEY_REUSED) {
-        return true;
+async fn refusal(replica: &mut Replica, command: Command<'_>) -> Option<String> {
+    match replica.apply_commands(&[command.with_key(b"key")]).await.pop().unwrap() {
+        Err(Error::Rejected(reason)) => return Some(reason),
+        answer => assert_eq!(answer.unwrap(), [1_u8], "only the first command is applied"),
     }
-    assert_eq!(answer.unwrap(), [1_u8], "only the first command is applied");
-    false
+    None
+}
+
+fn under(version: u32, data: &[u8]) -> Command<'_> {
+    Command::new(data, Context::at(1, 1, 1000).with_program_version(version))
+}
+
+async fn copy(from: &Replica, to: &mut Replica) {
+    let bytes = captured(from).await;
+    let mut snapshot = Snapshot::new(0, bytes.len() as u64, Cursor::new(bytes));
+    to.restore_from(&mut snapshot).await.unwrap();
+    assert_eq!(to.cache.horizon, from.cache.horizon);
 }
 
 async fn captured(replica: &Replica) -> Vec<u8> {
@@ -98,30 +108,49 @@ async fn a_retry_through_a_program_with_other_fields_is_not_refused() {
 
 /// The new program replays the entries of the old one, and builds another command for the retry.
 #[tokio::test]
-async fn commands_are_compared_only_under_one_agreed_version() {
-    let under = |version| Context::at(1, 1, 1000).with_program_version(version);
-    for (first, second) in [(1, 1), (1, 2), (2, 2)] {
-        let mut replica = replica::<true>(2);
-        assert!(!refuses_in(&mut replica, under(first), &put(b"a")).await);
-        assert_eq!(refuses_in(&mut replica, under(second), &put(b"b")).await, first == second);
+async fn another_command_is_rejected_under_one_agreed_version_and_disputed_across_two() {
+    for (first, second, expected) in [(1, 1, KEY_REUSED), (1, 2, KEY_DISPUTED), (2, 2, KEY_REUSED)]
+    {
+        let mut original = replica::<true>(2);
+        assert_eq!(refusal(&mut original, under(first, &put(b"a"))).await, None);
+        assert_eq!(refusal(&mut original, under(second, &put(b"a"))).await, None);
+        let mut restored = replica::<true>(2);
+        copy(&original, &mut restored).await;
+        for replica in [&mut original, &mut restored] {
+            assert_eq!(refusal(replica, under(second, &put(b"b"))).await.unwrap(), expected);
+        }
     }
 }
 
 #[tokio::test]
-async fn the_keys_of_a_snapshot_are_compared_only_by_the_program_that_wrote_it() {
-    for (mut writer, mut reader, is_compared) in [
-        (replica::<true>(1), replica::<true>(1), true),
-        (replica::<true>(1), replica::<true>(2), false),
-        (replica::<true>(1), replica::<false>(1), false),
-        (replica::<false>(1), replica::<true>(1), false),
+async fn the_keys_of_a_snapshot_are_compared_if_both_programs_compare() {
+    for (mut writer, mut reader, expected) in [
+        (replica::<true>(1), replica::<true>(1), Some(KEY_REUSED)),
+        (replica::<true>(1), replica::<true>(2), Some(KEY_DISPUTED)),
+        (replica::<true>(1), replica::<false>(1), None),
+        (replica::<false>(1), replica::<true>(1), None),
     ] {
-        assert!(!refuses(&mut writer, 5, &put(b"a")).await);
-        let bytes = captured(&writer).await;
-        let mut snapshot = Snapshot::new(0, bytes.len() as u64, Cursor::new(bytes));
-        reader.restore_from(&mut snapshot).await.unwrap();
-        assert_eq!(reader.cache.horizon, writer.cache.horizon);
-        assert_eq!(refuses(&mut reader, 5, &put(b"b")).await, is_compared);
-        assert!(!refuses(&mut reader, 5, &put(b"a")).await);
+        assert_eq!(refusal(&mut writer, under(1, &put(b"a"))).await, None);
+        copy(&writer, &mut reader).await;
+        assert_eq!(refusal(&mut reader, under(1, &put(b"b"))).await.as_deref(), expected);
+        assert_eq!(refusal(&mut reader, under(1, &put(b"a"))).await, None);
+    }
+}
+
+#[tokio::test]
+async fn only_another_name_is_refused_also_after_a_snapshot() {
+    let data = put(b"a");
+    let by = |name| Command { name: std::num::NonZeroU32::new(name), ..under(1, &data) };
+    for (first, second, expected) in
+        [(7, 7, None), (7, 8, Some(KEY_DISPUTED)), (0, 8, None), (7, 0, None)]
+    {
+        let mut original = replica::<false>(1);
+        assert_eq!(refusal(&mut original, by(first)).await, None);
+        let mut restored = replica::<false>(1);
+        copy(&original, &mut restored).await;
+        for replica in [&mut original, &mut restored] {
+            assert_eq!(refusal(replica, by(second)).await.as_deref(), expected);
+        }
     }
 }
 

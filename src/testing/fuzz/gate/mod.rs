@@ -116,13 +116,7 @@ fn propose(w: &mut World, input: &mut Input<'_>) {
     for _ in 0..=input.below(3) {
         let data = input.blob().to_vec().into();
         w.request(|reply| {
-            Event::Propose(Proposal {
-                data,
-                keyed: false,
-                reply,
-                again: Again::Allowed,
-                deadline: Deadline::UNKNOWN,
-            })
+            Event::Propose(Proposal::new(data, reply, Again::Allowed, Deadline::UNKNOWN))
         });
     }
 }

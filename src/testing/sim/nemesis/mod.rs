@@ -220,6 +220,14 @@ impl World {
         let leads = self.at(id).leads();
         let election = self.election_timeout();
         match knob {
+            Knob::Pause if self.plan.get(Knob::Freezes) > 0 && self.chance.fault.one_in(2) => {
+                self.hit(Mark::Frozen);
+                for id in self.ids(Machine::is_up) {
+                    let until = until + self.chance.fault.below(300 * MS);
+                    self.at(id).paused_until = until;
+                    self.schedule.at(until, What::Resume(id));
+                }
+            }
             Knob::Pause => {
                 self.at(id).paused_until = until;
                 self.marks.hit_if(Mark::PausedLeader, leads && lasts > 2 * election);

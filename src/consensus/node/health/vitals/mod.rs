@@ -183,6 +183,7 @@ impl Vitals {
     }
 
     /// Records the health data of an incoming message. Bytes that do not decode count as absent.
+    /// Returns the sender's clock, if the message has a report.
     pub(in crate::consensus::node) fn receive(
         &mut self,
         core: &mut Core,
@@ -191,7 +192,7 @@ impl Vitals {
         kind: MessageType,
         extra: HeartbeatExtra,
         bytes: Option<&[u8]>,
-    ) {
+    ) -> Option<u64> {
         let mut report = None;
         let mut findings = None;
         let mut is_behind = false;
@@ -232,7 +233,7 @@ impl Vitals {
 
                 self.set_findings(core, findings.unwrap_or_default());
             }
-            return;
+            return None;
         }
 
         let is_leader = core.is_leader();
@@ -247,13 +248,13 @@ impl Vitals {
             let versions = Versions { protocol: or_oldest(extra.protocol), program: extra.program };
             core.status_changed |= peer.versions.replace(versions) != Some(versions);
         }
-        if let Some(report) = report {
-            core.status_changed |= peer.calls_fail() != report.calls_fail;
-            core.status_changed |=
-                peer.report.as_ref().and_then(|r| r.report.store_free) != report.store_free;
-            peer.lacks_wakes = Some(report.lacks_wakes);
-            peer.report = Some(Received { report, tick: core.tick, clock: core.clock });
-        }
+        let report = report?;
+        core.status_changed |= peer.calls_fail() != report.calls_fail;
+        core.status_changed |=
+            peer.report.as_ref().and_then(|r| r.report.store_free) != report.store_free;
+        peer.lacks_wakes = Some(report.lacks_wakes);
+        let received = peer.report.insert(Received { report, tick: core.tick, clock: core.clock });
+        Some(received.report.clock)
     }
 
     /// On a leader, compares clocks and versions of SQLite. Without a leader, forgets the findings.

@@ -6,7 +6,7 @@
 //!
 //! | cause | who finds it |
 //! | --- | --- |
-//! | A new build has replayed an entry to another reply. | this replica, in `integrity::replies` |
+//! | A new build has replayed an entry to another reply, or to another state. | this replica, in `integrity::replies` |
 //! | The replies and the state differ from those of a voter with an older program. | the leader, in `leader::upgrades` |
 //! | The Store would drop a field that has a value. It waits meanwhile. | the Store, through [`Core::on_dropping`] |
 //!
@@ -161,6 +161,9 @@ impl Core {
         let way_back = if !report.dropped.is_empty() {
             "If a newer program has written that, upgrade this node. Otherwise start the previous \
              binary, give a renamed field its old name, or declare a removed one as IgnoredAny"
+        } else if report.is_of_state {
+            "Start the previous binary, which loses nothing, and put the new rule behind a check of \
+             Context::program_version"
         } else if self.store.syncs {
             "Start the previous binary and resync this node from one that was never upgraded, or \
              raise Checks::reply_format if replies were only reworded"
@@ -194,6 +197,8 @@ pub(super) fn describe(report: &ChangedReplay) -> String {
     };
     let finding = if !dropped.is_empty() {
         format!("does not know fields that hold a value at index {first} ({dropped})")
+    } else if report.is_of_state {
+        format!("has replayed {entries} to another state than version {given_by} had")
     } else if report.disputed_format.is_some() {
         format!("gives other replies than version {given_by} on a voter, and has another state")
     } else {

@@ -33,6 +33,7 @@ use crate::config::Durability;
 use crate::consensus::node::core::Core;
 use crate::consensus::node::integrity::replies::{Replies, Start};
 use crate::status::alarm::{Alarm, Kind};
+use crate::status::comparison::{CopyAtStop, Difference};
 use crate::types::{Index, RaftId};
 
 /// The digest of a reply is written to the log after this time, together with those that have
@@ -119,13 +120,13 @@ impl Core {
         self.status_changed = true;
         let Some(report) = &self.soundness.replies.report else { return };
         if self.accepts_changes() || self.soundness.has_consented {
-            slog::warn!(self.logger, "the replay has changed replies, and the settings accept that";
+            slog::warn!(self.logger, "the replay has changed results, and the settings accept that";
                 "difference" => describe(report));
             self.soundness.replies.accept();
         } else if report.holds {
             self.begin_hold();
         } else {
-            slog::warn!(self.logger, "the replay has changed replies: see the health of this node";
+            slog::warn!(self.logger, "the replay has changed results: see the health of this node";
                 "difference" => describe(report));
         }
         self.record_soon();
@@ -171,6 +172,18 @@ impl Core {
         }
         if waited.is_some() && self.soundness.replies.flush(snapshot) {
             self.record_soon();
+        }
+    }
+
+    /// What a graceful stop does with the copy of the state, by which the next build checks its replay.
+    pub(super) fn copy_at_stop(&self, difference: Option<&Difference>) -> CopyAtStop {
+        let own = self.identity.node_id;
+        if self.soundness.replies.is_checking() || self.keeps_history() {
+            CopyAtStop::Stays
+        } else if difference.is_some_and(|difference| !difference.majority.contains(&own)) {
+            CopyAtStop::Goes
+        } else {
+            CopyAtStop::IsRenewed
         }
     }
 

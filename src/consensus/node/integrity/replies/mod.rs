@@ -15,6 +15,9 @@
 //! 3. Report: the first stretch that differs begins a report. `comparison` passes that to the other
 //!    members, which may clear it.
 //!
+//! Equal replies, such as `Ok(())`, can hide another state. So the check may also wait for the Store
+//! to compare its state with the *copy* that a graceful stop has kept ([`Replies::on_other_state`]).
+//!
 //! Invariants:
 //! - The record keeps the digests of earlier runs until the replay has matched them, or its report
 //!   has ended. So every restart finds the difference again.
@@ -58,6 +61,10 @@ pub(super) struct Replies {
     pub(super) accepted_through: Index,
     /// The build in the record. Another one may drop other fields, and so must ask again.
     accepted_build: u32,
+    /// The index of the copy that another build or version has kept, or 0.
+    pub(super) copy: Index,
+    /// The copies up to this index are out of date, because another state was accepted.
+    accepted_copy: Index,
     /// The last entry whose replies a caller may have got.
     shown_through: Index,
     /// Up to this index, the replies are recorded already, or will not be replayed.
@@ -90,6 +97,10 @@ struct Check {
     /// An earlier run has reported a change up to this index without a hold, and has served its
     /// result. So the same change causes no hold now.
     served_through: Index,
+    /// The index at which the Store compares its state with the copy, or 0.
+    copy: Index,
+    /// If the two differ: the first replayed entry, and the version that has kept the copy.
+    other_state: Option<(Index, u32)>,
 }
 
 /// What a run begins with.
@@ -112,6 +123,7 @@ impl Replies {
             inherited_through: record.inherited_through,
             accepted_through: record.accepted_through,
             accepted_build: record.accepted_build,
+            accepted_copy: record.accepted_copy,
             ..Self::default()
         }
     }
@@ -157,12 +169,26 @@ impl Replies {
         // A recovery may have given this directory another raft id.
         self.report.iter_mut().for_each(|old| old.id = report.id);
 
-        let is_of_other_build = self.given.iter().any(|stretch| !stretch.is_by(blank));
-        let position = 0;
-        let sum = ReplyDigest::default();
-        let check =
-            Check { position, replayed: blank, report, sum, is_of_other_build, served_through };
-        self.check = (!self.given.is_empty()).then(|| Box::new(check));
+        let has_copy = self.copy > floor.max(self.accepted_copy) && !zoo::has(Bug::StateUnchecked);
+        let check = Check {
+            position: 0,
+            replayed: blank,
+            report,
+            sum: ReplyDigest::default(),
+            is_of_other_build: has_copy || self.given.iter().any(|stretch| !stretch.is_by(blank)),
+            served_through,
+            copy: if has_copy { self.copy } else { 0 },
+            other_state: None,
+        };
+        self.check = (has_copy || !self.given.is_empty()).then(|| Box::new(check));
+    }
+
+    /// The replay from the entry `first` on has led to another state than the copy of this version.
+    /// The caller must report that before [`Replies::on_applied`] covers the copy.
+    pub(super) fn on_other_state(&mut self, first: Index, version: u32) {
+        if let Some(check) = self.check.as_mut().filter(|check| check.copy > 0) {
+            check.other_state = Some((first, version));
+        }
     }
 
     #[inline]
@@ -208,21 +234,29 @@ impl Replies {
     /// check has just ended. The caller must then call `Core::on_replay_checked`.
     pub(super) fn on_applied(&mut self, index: Index) -> bool {
         self.compare_through(index);
-        let Some(check) = self.check.take_if(|check| check.position == self.given.len()) else {
-            return false;
-        };
+        let is_done =
+            |check: &mut Box<Check>| check.position == self.given.len() && index >= check.copy;
+        let Some(check) = self.check.take_if(is_done) else { return false };
 
-        let Check { mut report, sum, .. } = *check;
-        if let Some(range) = &mut report.replayed {
-            range.sums = vec![sum.to_bits()];
-            let report = match self.report.take() {
-                Some(earlier) => combine(*earlier, report),
-                None => report,
-            };
-            self.report = Some(Box::new(report));
-        } else {
+        let Check { mut report, sum, copy, other_state, .. } = *check;
+        let has_other_replies = report.replayed.is_some();
+        report.replayed.iter_mut().for_each(|range| range.sums = vec![sum.to_bits()]);
+        if let Some((first, given_by)) = other_state {
+            if !has_other_replies {
+                report = ChangedReplay { first, last: copy, given_by, is_of_state: true, ..report };
+            }
+            // Equal replies of a witness must not clear this report.
+            report = ChangedReplay { replayed: None, is_same_build: false, holds: true, ..report };
+        } else if !has_other_replies {
             self.given = Vec::new();
+            return true;
         }
+
+        let report = match self.report.take() {
+            Some(earlier) if has_other_replies || earlier.holds => combine(*earlier, report),
+            Some(_) | None => report,
+        };
+        self.report = Some(Box::new(report));
         true
     }
 
@@ -232,6 +266,7 @@ impl Replies {
         self.given = Vec::new();
         self.report = None;
         self.inherited_through = self.covered;
+        self.accepted_copy = self.accepted_copy.max(self.copy);
     }
 
     /// The state at this index is that of a peer or a backup, so earlier replies no longer matter.
@@ -246,10 +281,12 @@ impl Replies {
             check.report.replayed = None;
             check.report.holds = false;
             check.sum = ReplyDigest::default();
+            if index >= check.copy {
+                check.copy = 0;
+                check.other_state = None;
+            }
         }
-        if self.given.is_empty() {
-            self.check = None;
-        }
+        self.check.take_if(|check| self.given.is_empty() && check.copy == 0);
     }
 
     /// A snapshot or a checkpoint begins at this index, and so may the next replay.
@@ -286,7 +323,9 @@ impl Replies {
         let early = self.check.as_ref().map(|check| &check.report).filter(|r| r.replayed.is_some());
         RecordExtension {
             replies: [&self.given[..], &later].concat(),
-            changed_replay: self.report.as_deref().or(early).cloned(),
+            // The copy stays while the replica is held, so every start compares with it anew.
+            changed_replay: self.report.as_deref().filter(|r| !r.is_of_state).or(early).cloned(),
+            accepted_copy: self.accepted_copy,
             program_version: self.program_version,
             inherited_through: self.inherited_through,
             accepted_through: self.accepted_through,
@@ -364,7 +403,7 @@ fn combine(earlier: ChangedReplay, later: ChangedReplay) -> ChangedReplay {
     let is_next_deploy =
         !later.is_same_build && (earlier.is_same_build || earlier.replayed_by <= later.replayed_by);
     let holds = earlier.holds || later.holds;
-    let kept = if is_next_deploy { later } else { earlier };
+    let kept = if is_next_deploy && !later.is_of_state { later } else { earlier };
     // The replies to the earlier entries are gone, so equal replies could not vouch for both
     // changes. Without `replayed`, only an equal state clears the report.
     ChangedReplay { replayed: None, holds, ..kept }

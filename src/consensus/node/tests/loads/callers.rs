@@ -109,7 +109,7 @@ impl Callers {
         let propose = |_| {
             let (reply, waiter) = reply(None);
             let again = if length > 1 { Again::Never } else { Again::Allowed };
-            (Proposal { data: command.encode(bytes), keyed: false, reply, again, deadline }, waiter)
+            (Proposal::new(command.encode(bytes), reply, again, deadline), waiter)
         };
         let (proposals, mut waiters): (_, Vec<_>) = (0..length).map(propose).unzip();
 

@@ -75,8 +75,8 @@ fn r69_a_first_burst_takes_two_commits_however_long_those_are() {
         c.start(writes(0, Burst(1)));
         c.run(2. * round_trip);
         let burst = c.start(writes(100_000, Burst(count)));
-        // The Store needs a moment, too.
-        c.run(2. * round_trip + 0.15);
+        // The Store needs a moment, too. Reports that travel for over 500 ms delay the timestamp (R29).
+        c.run(2. * round_trip + 0.15 + (round_trip / 2. - 0.4).max(0.));
         assert_eq!(c.report(burst).succeeded, count, "{round_trip}: {:?}", c.report(burst));
     }
 }

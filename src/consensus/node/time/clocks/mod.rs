@@ -11,6 +11,10 @@
 //!   be no safer, because it lets a new lease or key expire early.
 //! - Between two reports, a member's clock is assumed to advance no faster than this node's ticks,
 //!   so a jump of the local clock does not affect the estimate.
+//! - With right clocks, a timestamp is at most [`SLACK`] before the arrival of its command
+//!   ([`check`]).
+
+pub(in crate::consensus::node) mod check;
 
 use bytes::Bytes;
 

@@ -20,6 +20,8 @@ use crate::types::Index;
 
 /// A file of release 0.5, which nothing reads any more.
 const REPLY_FILE: &str = "reply-digests";
+/// The state at the last graceful stop: see `applier::stopped`.
+pub(crate) const STOPPED_FILE: &str = "stopped-state";
 
 impl Note {
     fn name(self) -> String {
@@ -98,8 +100,8 @@ impl Note {
 /// skipped, and where the Store failed.
 #[derive(Clone, Debug)]
 pub(crate) struct Notes {
-    pub(super) vfs: Arc<dyn Vfs>,
-    pub(super) dir: PathBuf,
+    pub(in crate::runtime::driver::applier) vfs: Arc<dyn Vfs>,
+    pub(in crate::runtime::driver::applier) dir: PathBuf,
 }
 
 impl Notes {
@@ -124,7 +126,8 @@ impl Notes {
     /// # Errors
     /// `Io`.
     pub(crate) fn clear(&self) -> Result<(), StorageError> {
-        let is_own = |name: &str| name == REPLY_FILE || Note::parse(name).is_some();
+        let is_own =
+            |name: &str| [REPLY_FILE, STOPPED_FILE].contains(&name) || Note::parse(name).is_some();
         vfs::remove_all(&*self.vfs, &self.dir, is_own)
             .map_err(StorageError::io("remove notes in", &self.dir))
     }

@@ -262,6 +262,7 @@ pub(crate) fn origin(applied: Index, notes: &Notes) -> Origin {
         found: notes.read().unwrap(),
         held,
         undo_copy: None,
+        stopped: None,
     }
 }
 

@@ -27,10 +27,7 @@ fn leader() -> Leader {
 fn proposal(data: &'static [u8]) -> (Proposal, Waiter<Applied>) {
     let (reply, waiter) = reply(None);
     let data = Bytes::from_static(data);
-    (
-        Proposal { data, keyed: false, reply, again: Again::Never, deadline: Deadline::UNKNOWN },
-        waiter,
-    )
+    (Proposal::new(data, reply, Again::Never, Deadline::UNKNOWN), waiter)
 }
 
 const SECOND: Duration = Duration::from_secs(1);

@@ -8,7 +8,8 @@
 //!
 //! The keys of each queue are numbered in the order of their first use. The records are:
 //! - [`HEAD`]: a [`Head`];
-//! - [`BY_KEY`] and a key: its number, the fingerprint of its command, and perhaps a [`Digest`];
+//! - [`BY_KEY`] and a key: its number, the fingerprint of its command, perhaps a [`Digest`], and
+//!   perhaps the name of its client;
 //! - [`BY_NUMBER`] and a number: the agreed time, the [`key_index`] and the key;
 //! - [`OUTCOME`] and a number: the reply or the refusal, unless it was evicted.
 //!
@@ -24,15 +25,16 @@
 
 use std::borrow::Cow;
 use std::io;
+use std::num::NonZeroU32;
 use std::time::SystemTime;
 
 use super::{Outcome, Records};
 use crate::base::protocol::DATABASE_DIGESTS;
-use crate::error::legacy::ANSWER_DROPPED;
+use crate::error::legacy::{ANSWER_DROPPED, KEY_DISPUTED, KEY_REUSED};
 use crate::error::{Error, Result};
 use crate::store::Command;
 use crate::store::digest::{CommandHasher, StateHasher};
-use crate::store::idempotency::cache::{KEY_REUSED, fingerprint, hashed};
+use crate::store::idempotency::cache::{fingerprint, hashed};
 use crate::store::idempotency::exported::Exported;
 use crate::store::idempotency::generated::{
     FIRST, GENERATED, PROGRAM, QUEUES, SHORT, has_expired, queue_for, queue_of, required_key,
@@ -85,19 +87,24 @@ struct First {
     number: u64,
     fingerprint: u64,
     digest: Option<Digest>,
+    /// `Command::name`.
+    name: Option<NonZeroU32>,
 }
 
 impl First {
     fn decode(bytes: &[u8]) -> Result<Self> {
         let (number, rest) = split_number(bytes)?;
         let (fingerprint, rest) = split_number(rest)?;
-        if rest.is_empty() {
-            return Ok(Self { number, fingerprint, digest: None });
-        }
-
-        let (program, rest) = split_number(rest)?;
-        let value = u32::from_be_bytes(rest.try_into().map_err(|_| damaged())?);
-        Ok(Self { number, fingerprint, digest: Some(Digest { program, value }) })
+        let (digest, rest) = match rest.split_first_chunk() {
+            Some((program, rest)) => {
+                let (value, rest) = rest.split_first_chunk().ok_or_else(damaged)?;
+                let program = u64::from_be_bytes(*program);
+                (Some(Digest { program, value: u32::from_be_bytes(*value) }), rest)
+            }
+            None => (None, rest),
+        };
+        let name = if rest.is_empty() { [0; 4] } else { rest.try_into().map_err(|_| damaged())? };
+        Ok(Self { number, fingerprint, digest, name: NonZeroU32::new(u32::from_be_bytes(name)) })
     }
 
     fn encode(self) -> Vec<u8> {
@@ -106,6 +113,7 @@ impl First {
             bytes.extend(program.to_be_bytes());
             bytes.extend(value.to_be_bytes());
         }
+        bytes.extend(self.name.iter().flat_map(|name| name.get().to_be_bytes()));
         bytes
     }
 }
@@ -221,27 +229,24 @@ impl Queue {
         Ok((key.to_vec(), index, time))
     }
 
-    /// Adds a key, and returns its number.
+    /// Adds a key. `first` must have the next number.
     fn push(
         &mut self,
         records: &mut impl Records,
         key: &[u8],
         time: u64,
-        fingerprint: u64,
-        digest: Option<Digest>,
+        first: First,
         index: Index,
-    ) -> Result<u64> {
-        let number = self.next;
+    ) -> Result<()> {
         self.set_time(time);
-
-        records.set_record(&by_key(key), &First { number, fingerprint, digest }.encode())?;
+        records.set_record(&by_key(key), &first.encode())?;
 
         let time_and_index = [time, index].map(u64::to_be_bytes);
         let record = [time_and_index.as_flattened(), key].concat();
-        records.set_record(&numbered(BY_NUMBER, number), &record)?;
+        records.set_record(&numbered(BY_NUMBER, first.number), &record)?;
 
         self.next += 1;
-        Ok(number)
+        Ok(())
     }
 
     fn set_outcome(
@@ -343,18 +348,26 @@ impl Keys {
         Some(Digest { program: hasher.id(command.context.program), value })
     }
 
-    /// Whether `command` is certainly not the one with which its key came first.
-    fn differs(&self, records: &impl Records, first: First, command: &Command<'_>) -> bool {
+    /// The rejection for `command`, if it differs from the one with which its key came first.
+    fn difference(
+        &self,
+        records: &impl Records,
+        first: First,
+        command: &Command<'_>,
+    ) -> Option<&'static str> {
+        if values::are_different(first.name, command.name) {
+            return Some(KEY_DISPUTED);
+        }
         if first.fingerprint == fingerprint(command.data) {
-            return false;
+            return None;
         }
         if records.repeats_are_equal() {
-            return true;
+            return Some(KEY_REUSED);
         }
 
-        let Some(first) = first.digest else { return false };
-        self.digest(command)
-            .is_some_and(|now| now.program == first.program && now.value != first.value)
+        let first = first.digest?;
+        let now = self.digest(command).filter(|now| now.value != first.value)?;
+        Some(if now.program == first.program { KEY_REUSED } else { KEY_DISPUTED })
     }
 
     fn head(&mut self, records: &mut impl Records) -> Result<&mut Head> {
@@ -382,8 +395,8 @@ impl Keys {
         if has_expired(queue_of(number), time, millis(command)) {
             return self.refusal(records, command, Some((queue_of(number), index)));
         }
-        if self.differs(records, first, command) {
-            return Ok(Some(Err(KEY_REUSED.to_owned())));
+        if let Some(rejection) = self.difference(records, first, command) {
+            return Ok(Some(Err(rejection.to_owned())));
         }
 
         // The key is known, so the command must not run again, even if its reply was evicted.
@@ -429,9 +442,10 @@ impl Keys {
         let head = self.head(records)?;
         let own = queue_for(&key, command);
         let queue = &mut head.queues[own];
-        let check = fingerprint(command.data);
-        let number =
-            queue.push(records, &key, millis(command), check, digest, key_index(command))?;
+        let number = queue.next;
+        let first =
+            First { number, fingerprint: fingerprint(command.data), digest, name: command.name };
+        queue.push(records, &key, millis(command), first, key_index(command))?;
         queue.set_outcome(records, number, outcome)?;
 
         // Every queue expires keys now, because the others may never get a new key again.
@@ -449,8 +463,15 @@ impl Keys {
     ) -> Result<()> {
         let mut head = Head::new(horizon);
         let queue = &mut head.queues[PROGRAM];
-        for Exported { key, time, fingerprint, index, outcome } in keys {
-            let number = queue.push(records, &key, time, fingerprint, None, index)?;
+        for Exported { key, time, fingerprint, index, name, outcome } in keys {
+            let number = queue.next;
+            queue.push(
+                records,
+                &key,
+                time,
+                First { number, fingerprint, digest: None, name },
+                index,
+            )?;
             if let Some(outcome) = outcome {
                 queue.set_outcome(records, number, &outcome)?;
             }

@@ -88,9 +88,12 @@ struct Use {
     version: u32,
     /// The type of the commands. None: the program does not compare them.
     schema: Option<u64>,
+    /// The hash of its client's name, or 0.
+    name: u32,
 }
 
-const FIVE: Use = Use { data: &[5], protocol: DATABASE_DIGESTS, version: 1, schema: Some(1) };
+const FIVE: Use =
+    Use { data: &[5], protocol: DATABASE_DIGESTS, version: 1, schema: Some(1), name: 0 };
 const SEVENTY: Use = Use { data: &[70], ..FIVE };
 
 impl Use {
@@ -100,6 +103,7 @@ impl Use {
         let context = Context { protocol: self.protocol, ..Context::at(1, 1, 0) };
         let context = context.with_program_version(self.version);
         let command = Command::new(self.data, context).with_key(b"key");
+        let command = Command { name: NonZeroU32::new(self.name), ..command };
         let known = keys.recall(records, &command).unwrap();
         if known.is_none() {
             keys.remember(records, &command, &Ok(self.data.to_vec())).unwrap();
@@ -132,13 +136,28 @@ fn a_command_that_may_be_a_retry_gets_the_first_reply() {
         (Use { data: &[0], ..FIVE }, SEVENTY),
         (Use { protocol: before, ..FIVE }, SEVENTY),
         (FIVE, Use { protocol: before, ..SEVENTY }),
-        (FIVE, Use { version: 2, ..SEVENTY }),
-        (FIVE, Use { schema: Some(2), ..SEVENTY }),
+        (FIVE, Use { version: 2, data: &[5, 1], ..FIVE }),
+        (FIVE, Use { name: 7, ..FIVE }),
+        (Use { name: 7, ..FIVE }, FIVE),
+        (Use { name: 7, ..FIVE }, Use { name: 7, ..FIVE }),
         (FIVE, Use { schema: None, ..SEVENTY }),
         (Use { schema: None, ..FIVE }, SEVENTY),
     ] {
         let answer = second.apply(&mut first.stored());
         assert_eq!(answer, Some(Ok(first.data.to_vec())), "{first:?}, then {second:?}");
+    }
+}
+
+#[test]
+fn another_value_of_another_program_or_another_name_gets_no_reply() {
+    for (first, second) in [
+        (FIVE, Use { version: 2, ..SEVENTY }),
+        (FIVE, Use { schema: Some(2), ..SEVENTY }),
+        (Use { name: 7, ..FIVE }, Use { name: 8, ..FIVE }),
+        (Use { name: 7, schema: None, ..FIVE }, Use { name: 8, ..FIVE }),
+    ] {
+        let answer = second.apply(&mut first.stored());
+        assert_eq!(answer, Some(Err(KEY_DISPUTED.to_owned())), "{first:?}, then {second:?}");
     }
 }
 

@@ -75,12 +75,12 @@ struct Deploys {
 
 impl Scenario for Deploys {
     fn new(seed: u64, trace: Trace) -> Self {
-        use Release::{Gated, Naive, Renamed, Reworded, Skewed, Ungated};
+        use Release::{Gated, Naive, Renamed, Reworded, Silent, Skewed, Ungated};
         let mut rng = Rng::new(seed);
-        let release = rng.pick(&[Gated, Reworded, Naive, Naive, Renamed, Ungated, Skewed]);
+        let release = rng.pick(&[Gated, Reworded, Naive, Naive, Silent, Renamed, Ungated, Skewed]);
         // In memory, each release has types of its own, and so counts as another program.
         let has_database =
-            release == Skewed || (!matches!(release, Renamed | Ungated) && rng.one_in(2));
+            release == Skewed || (!matches!(release, Renamed | Silent | Ungated) && rng.one_in(2));
         let needs_peers = matches!(release, Reworded | Ungated | Skewed) || has_database;
         let count = rng.pick(if needs_peers { &[2, 3, 3, 5] } else { &[1, 2, 3, 5] });
 
@@ -250,7 +250,8 @@ impl Deploys {
         sleep(Duration::from_secs(2)).await;
         self.trace.line(self.trace.now(), || format!("deploy {release:?} to {ids:?}"));
         for id in ids {
-            let stopped = match self.rng.one_in(3) {
+            // Only a graceful stop keeps the state, without which a silent change goes unnoticed.
+            let stopped = match release != Release::Silent && self.rng.one_in(3) {
                 true => self.cluster.crash(*id).await,
                 false => self.cluster.stop(*id).await,
             };

@@ -28,6 +28,8 @@ pub(super) enum Release {
     Reworded,
     /// It refuses big orders without a check of the version.
     Naive,
+    /// It loses big orders without a check of the version, and without another reply.
+    Silent,
     /// The field of its state has another name.
     Renamed,
     /// It sends void orders without a gate. An old node would take them for real ones.
@@ -46,12 +48,12 @@ impl Release {
         let has_limit = match self {
             Self::Naive | Self::Skewed => true,
             Self::Gated => context.program_version() >= 2,
-            Self::First | Self::Reworded | Self::Renamed | Self::Ungated => false,
+            Self::First | Self::Reworded | Self::Renamed | Self::Silent | Self::Ungated => false,
         };
         if order.is_big && has_limit {
             return REFUSED.to_owned();
         }
-        ids.push(order.id);
+        ids.extend((!order.is_big || self != Self::Silent).then_some(order.id));
         if self == Self::Reworded { "thank you" } else { "taken" }.to_owned()
     }
 }
@@ -117,7 +119,8 @@ macro_rules! orders {
 }
 
 orders! {
-    First(First, "ids") Reworded(Reworded, "ids") Naive(Naive, "ids") Renamed(Renamed, "all")
+    First(First, "ids") Reworded(Reworded, "ids") Naive(Naive, "ids") Silent(Silent, "ids")
+    Renamed(Renamed, "all")
 }
 
 /// The state of `Gated` and `Ungated`, which differ in the orders that they get.
@@ -253,6 +256,7 @@ pub(super) fn start(release: Release, disk: Option<Disk>) -> (Binary, Arc<dyn Ca
         (None, Release::Gated | Release::Ungated) => typed::<Wider>(),
         (None, Release::Reworded) => typed::<Reworded>(),
         (None, Release::Naive) => typed::<Naive>(),
+        (None, Release::Silent) => typed::<Silent>(),
         (None, Release::Renamed) => typed::<Renamed>(),
     }
 }

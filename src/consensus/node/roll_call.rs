@@ -4,6 +4,7 @@
 //! its vote in that time, it would help to commit a configuration that has no quorum. So the leader
 //! first holds a *roll call*: it sends heartbeats with a new context, which the responses repeat.
 //! Contexts are numbered, so a response also answers every roll call that began earlier.
+//! A leader that doubts its clock holds one too, because the answers bring new reports (R29).
 
 use bytes::Bytes;
 
@@ -60,23 +61,33 @@ impl RollCall {
         self.running(core).is_some_and(is_overdue) && !self.is_answered_by(core, id)
     }
 
+    /// The clock that a member has reported in its answer.
+    pub(super) fn clock_of(&self, core: &Core, id: RaftId) -> Option<u64> {
+        let (counter, clock) = core.peers[id].echoed_clock;
+        self.running(core).filter(|call| counter >= call.counter).map(|_| clock)
+    }
+
+    pub(super) fn is_running(&self, core: &Core) -> bool {
+        self.running(core).is_some()
+    }
+
     fn running(&self, core: &Core) -> Option<Running> {
         self.0.filter(|call| core.tick <= call.sent + 1)
     }
 }
 
-/// Records the context of a heartbeat response, if this run of the node has sent it.
+/// Records the context of a heartbeat response, and returns its counter, if this run of the node has
+/// sent it.
 #[inline]
-pub(in crate::consensus::node) fn on_response(
+pub(super) fn on_response(
     core: &mut Core,
     reads: &Reads,
     from: RaftId,
     context: &[u8],
-) {
-    if let Some(context) = ReadContext::decode(context)
-        && (context.raft_id, context.nonce) == (core.raft_id(), reads.nonce())
-    {
-        let echoed = &mut core.peers.entry(from).echoed;
-        *echoed = context.counter.max(*echoed);
-    }
+) -> Option<u64> {
+    let is_own = |c: &ReadContext| (c.raft_id, c.nonce) == (core.raft_id(), reads.nonce());
+    let ReadContext { counter, .. } = ReadContext::decode(context).filter(is_own)?;
+    let echoed = &mut core.peers.entry(from).echoed;
+    *echoed = counter.max(*echoed);
+    Some(counter)
 }
