@@ -177,8 +177,7 @@ fn encode<M: StateMachine>(
     numbers: &[usize],
 ) -> Result<(Vec<u8>, value::Summary), BoxError> {
     let mut body = Vec::new();
-    keys.write(numbers, &mut body)?;
-    let of_keys = crc32fast::hash(&body);
+    let of_keys = keys.write(numbers, &mut body)?;
     let mut summary = value::encode(state, &mut body)?;
     summary.digest ^= u64::from(of_keys);
     Ok((body, summary))

@@ -97,7 +97,15 @@ async fn a_small_typed_group_needs_no_file_also_when_it_replays_its_log() {
         let count = async { counts.open("a").await?.propose(()).await };
         assert_eq!(node.start_with(1, [""; 0], count).await.unwrap(), start);
     }
-    assert!(!dir.path().join("groups").exists());
+    // Only a graceful stop leaves a file, and only for a bounded number of groups.
+    let entries = |dir| std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    let mut paths = vec![dir.path().join("groups")];
+    while let Some(path) = paths.pop() {
+        match path.is_dir() {
+            true => paths.extend(entries(path)),
+            false => assert!(path.ends_with("stopped-state"), "{}", path.display()),
+        }
+    }
 }
 
 #[simulated]

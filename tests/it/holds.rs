@@ -123,49 +123,59 @@ async fn r77_a_node_outlives_its_program_until_the_operator_has_accepted_the_rep
     node.stop().await;
 }
 
-/// Takes a fee from each deposit, which no reply shows.
-#[derive(Default, Serialize, Deserialize)]
-#[serde(rename = "Balance")]
-struct Balance<const FEE: u64>(u64);
+/// A release that takes this fee from each deposit, which no reply shows.
+macro_rules! bank {
+    ($release:ident $fee:literal) => {
+        mod $release {
+            use super::{Context, Deserialize, Queries, Serialize, StateMachine};
 
-impl<const FEE: u64> StateMachine for Balance<FEE> {
-    type Command = u64;
-    type Reply = ();
+            #[derive(Default, Serialize, Deserialize)]
+            pub(super) struct Balance(u64);
 
-    fn apply(&mut self, amount: u64, _: &Context) {
-        self.0 += amount - FEE;
-    }
+            impl StateMachine for Balance {
+                type Command = u64;
+                type Reply = ();
+
+                fn apply(&mut self, amount: u64, _: &Context) {
+                    self.0 += amount.saturating_sub($fee);
+                }
+            }
+
+            impl Queries for Balance {
+                type Query = ();
+                type Answer = u64;
+
+                fn query(&self, (): ()) -> u64 {
+                    self.0
+                }
+            }
+        }
+    };
 }
-
-impl<const FEE: u64> Queries for Balance<FEE> {
-    type Query = ();
-    type Answer = u64;
-
-    fn query(&self, (): ()) -> u64 {
-        self.0
-    }
-}
+bank!(free 0);
+bank!(costly 30);
 
 #[real(sockets, multi_thread)]
 async fn r57_a_replay_that_changes_only_the_state_is_held() {
     let dir = tempfile::tempdir().unwrap();
-    let (node, balance) = start::<Balance<0>>(version(1, dir.path()), Checks::default());
+    let (node, balance) = start::<free::Balance>(version(1, dir.path()), Checks::default());
     balance.propose(1000).await.unwrap();
     node.stop().await;
 
     // A held node keeps the earlier copy, so it is held again.
     for _ in 0..2 {
-        let (node, balance) = start::<Balance<30>>(version(2, dir.path()), Checks::default());
+        let (node, balance) = start::<costly::Balance>(version(2, dir.path()), Checks::default());
         assert_err!(balance.query(()).await, Error::NotReady { cause: Some(Cause::Held), .. });
         node.stop().await;
     }
     for number in [1, 2] {
-        let (node, balance) = start::<Balance<0>>(version(number, dir.path()), Checks::default());
+        let (node, balance) =
+            start::<free::Balance>(version(number, dir.path()), Checks::default());
         assert_eq!(balance.query(()).await.unwrap(), 1000);
         node.stop().await;
     }
 
-    let (node, balance) = start::<Balance<30>>(version(3, dir.path()), Checks::default());
+    let (node, balance) = start::<costly::Balance>(version(3, dir.path()), Checks::default());
     let error = balance.query(()).await.unwrap_err();
     raftctl(dir.path(), &node.addr, &advice(&error), 0).await;
     assert_eq!(balance.query(()).await.unwrap(), 970);
@@ -174,9 +184,12 @@ async fn r57_a_replay_that_changes_only_the_state_is_held() {
 
 #[real(sockets, multi_thread)]
 async fn r57_a_group_whose_replay_changes_only_its_state_is_held() {
-    async fn deposit<const FEE: u64>(config: Config) -> Result<u64> {
+    async fn deposit<M>(config: Config) -> Result<u64>
+    where
+        M: Queries<Command = u64, Reply = (), Query = (), Answer = u64> + Default,
+    {
         let mut node = Groups::new(ANY_PORT, logger(), config)?;
-        let kind = node.typed("balance", |_| Balance::<FEE>(0));
+        let kind = node.typed("balance", |_| M::default());
         let program = async {
             let group = kind.open("a").await?;
             let before = group.query(()).await?;
@@ -185,10 +198,10 @@ async fn r57_a_group_whose_replay_changes_only_its_state_is_held() {
         node.start_with(1, [""; 0], async { Result::Ok(program.await) }).await?
     }
     let dir = tempfile::tempdir().unwrap();
-    assert_eq!(deposit::<0>(version(1, dir.path())).await.unwrap(), 0);
-    let changed = deposit::<30>(version(2, dir.path())).await;
+    assert_eq!(deposit::<free::Balance>(version(1, dir.path())).await.unwrap(), 0);
+    let changed = deposit::<costly::Balance>(version(2, dir.path())).await;
     assert_err!(changed, Error::NotReady { cause: Some(Cause::Held), .. });
-    assert_eq!(deposit::<0>(version(2, dir.path())).await.unwrap(), 1000);
+    assert_eq!(deposit::<free::Balance>(version(2, dir.path())).await.unwrap(), 1000);
 }
 
 /// Writes one entry of three commands, of which the second has a fee.

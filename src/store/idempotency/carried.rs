@@ -9,6 +9,7 @@ use std::io::{self, Read, Write};
 use super::cache::IdempotencyCache;
 use super::layout::is_trailer;
 use super::section::{self, MAGIC};
+use super::values::Comparison;
 use crate::store::stream::BoxError;
 
 /// Keys with their replies, numbered in the order of the snapshot.
@@ -41,8 +42,13 @@ impl Carried {
         all.map(|kept| Some(&kept.key[..]).filter(|key| !key.starts_with(&MAGIC)))
     }
 
-    /// Begins a snapshot with the keys of these numbers, which must ascend.
-    pub(crate) fn write(&self, numbers: &[usize], out: &mut dyn Write) -> Result<(), BoxError> {
-        section::write(&mut self.0.select(numbers).records(), out)
+    /// Begins a snapshot with the keys of these numbers, which must ascend. Returns the checksum by
+    /// which a catalogue recognises a repeated call, and which therefore must not change.
+    pub(crate) fn write(&self, numbers: &[usize], out: &mut dyn Write) -> Result<u32, BoxError> {
+        let (mut keys, mut as_read) = (self.0.select(numbers), Vec::new());
+        section::write(&mut keys.records(), &mut as_read)?;
+        keys.comparison = Comparison::CARRIED;
+        section::write(&mut keys.records(), out)?;
+        Ok(crc32fast::hash(&as_read))
     }
 }

@@ -49,6 +49,10 @@ pub(crate) fn are_different(first: Option<NonZeroU32>, now: Option<NonZeroU32>) 
     first.zip(now).is_some_and(|(first, now)| first != now)
 }
 
+/// In place of the id of a program: the keys have moved to another state, whose commands have other
+/// types. Their digests are then not comparable, but stay in the record, whose size must not change.
+const CARRIED: u64 = u64::MAX;
+
 /// How the cache compares commands. By default it does not.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Comparison {
@@ -59,6 +63,10 @@ pub(super) struct Comparison {
 }
 
 impl Comparison {
+    /// For keys that move to another state.
+    #[cfg(feature = "groups")]
+    pub(super) const CARRIED: Self = Self { id: CARRIED, program: None };
+
     /// Marks the digests of `keys` as foreign, if `command` has another program or agreed version.
     pub(super) fn prepare(&mut self, command: &Command<'_>, keys: &mut VecDeque<Kept>) {
         let Some((hasher, version)) = self.program else { return };
@@ -108,7 +116,7 @@ pub(super) fn restore(record: pb::Kept, keys: &mut VecDeque<Kept>) -> Comparison
             let [own, foreign, name] = [0, 1, 2].map(|column| {
                 NonZeroU32::new(u32::from_le_bytes(*bytes.as_chunks().0.get(column * count + at)?))
             });
-            kept.digest = own.or(foreign);
+            kept.digest = own.or(foreign).filter(|_| record.check != CARRIED);
             kept.is_digest_foreign = foreign.is_some();
             kept.name = name;
         }
