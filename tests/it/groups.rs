@@ -98,7 +98,7 @@ async fn a_small_typed_group_needs_no_file_also_when_it_replays_its_log() {
         assert_eq!(node.start_with(1, [""; 0], count).await.unwrap(), start);
     }
     // Only a graceful stop leaves a file, and only for a bounded number of groups.
-    let entries = |dir| std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    let entries = |dir| fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
     let mut paths = vec![dir.path().join("groups")];
     while let Some(path) = paths.pop() {
         match path.is_dir() {

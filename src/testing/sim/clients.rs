@@ -260,19 +260,15 @@ impl World {
             return self.pipeline(node, count, timeout);
         }
         let is_ordered = self.chance.client.one_in(2);
-        let mut together = Vec::<Proposal>::new();
+        let (mut together, mut of_list) = (Vec::<Proposal>::new(), None);
         for _ in 0..count {
             let command = (self.subject.command)(&mut self.chance.client, self.clients.count);
-            let timeout = self.deadline();
+            let own = self.deadline();
+            // A list has one timer, which also ends the commands that its node leaves in doubt.
+            let timeout = if is_ordered { *of_list.get_or_insert(own) } else { own };
             match self.begin_call(0, node, ClientRequest::Write(command.into()), true, timeout) {
                 Event::Propose(p) if is_ordered => {
-                    let deadline = together.first().map_or(p.deadline, |first| first.deadline);
-                    together.push(Proposal {
-                        again: Again::Allowed,
-                        is_resumable: true,
-                        deadline,
-                        ..p
-                    })
+                    together.push(Proposal { again: Again::Allowed, is_resumable: true, ..p })
                 }
                 event => self.request(node, event),
             }

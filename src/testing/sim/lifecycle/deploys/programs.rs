@@ -92,7 +92,7 @@ macro_rules! orders {
         #[derive(Default, Serialize, Deserialize)]
         // A digest includes this name, which a real program keeps from one release to the next.
         #[serde(rename = "Orders")]
-        struct $state {
+        pub(super) struct $state {
             #[serde(rename = $name)]
             ids: Option<Vec<u32>>,
         }
@@ -119,8 +119,14 @@ macro_rules! orders {
 }
 
 orders! {
-    First(First, "ids") Reworded(Reworded, "ids") Naive(Naive, "ids") Silent(Silent, "ids")
-    Renamed(Renamed, "all")
+    First(First, "ids") Reworded(Reworded, "ids") Naive(Naive, "ids") Renamed(Renamed, "all")
+}
+
+/// Its state also has the Rust name of the first one, so that the two count as the same types.
+mod silent {
+    use super::{Context, Deserialize, Order, Orders, Release, Serialize, StateMachine};
+
+    orders! { First(Silent, "ids") }
 }
 
 /// The state of `Gated` and `Ungated`, which differ in the orders that they get.
@@ -256,7 +262,7 @@ pub(super) fn start(release: Release, disk: Option<Disk>) -> (Binary, Arc<dyn Ca
         (None, Release::Gated | Release::Ungated) => typed::<Wider>(),
         (None, Release::Reworded) => typed::<Reworded>(),
         (None, Release::Naive) => typed::<Naive>(),
-        (None, Release::Silent) => typed::<Silent>(),
+        (None, Release::Silent) => typed::<silent::First>(),
         (None, Release::Renamed) => typed::<Renamed>(),
     }
 }
