@@ -228,11 +228,18 @@ async fn r92_a_held_group_follows_its_row() {
     let config = |program_version| Config { program_version, ..config_of(1, dir.path(), true) };
     let mut node = Groups::new(ANY_PORT, logger(), config(1)).unwrap();
     let kind = node.typed("total", |_| Total::<1>::default());
-    node.start_with(1, [""; 0], async { kind.open("a").await?.propose(5).await }).await.unwrap();
-
-    let mut node = Groups::new(ANY_PORT, logger(), config(2)).unwrap();
-    let kind = node.typed("total", |_| Total::<2>::default());
     let addr = node.listen_addr().unwrap().to_owned();
+    let fill = async {
+        let group = kind.open("a").await?;
+        group.propose(5).await?;
+        // A reply can reach its caller before the node has its digest.
+        group.query(()).await
+    };
+    node.start_with(1, [""; 0], fill).await.unwrap();
+
+    // A new address would be announced during the calls, and could leave one of them in doubt.
+    let mut node = Groups::new(addr.as_str(), logger(), config(2)).unwrap();
+    let kind = node.typed("total", |_| Total::<2>::default());
     let program = async {
         let group = kind.open("a").await?;
         group.query(()).await.unwrap_err();
