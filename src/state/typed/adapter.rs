@@ -105,7 +105,8 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
             }
             !extent::is_tiny(&state.machine)
         };
-        let (shared, terms) = (self.clone(), IN_PLACE.try_with(Clone::clone).ok());
+        let shared = self.clone();
+        let terms = IN_PLACE.try_with(Clone::clone).ok();
         aside::run(is_large, move || digest::in_place(&shared.read()?.machine, terms).map(Some))
             .await?
     }

@@ -45,7 +45,8 @@ impl Carried {
     /// Begins a snapshot with the keys of these numbers, which must ascend. Returns the checksum by
     /// which a catalogue recognises a repeated call, and which therefore must not change.
     pub(crate) fn write(&self, numbers: &[usize], out: &mut dyn Write) -> Result<u32, BoxError> {
-        let (mut keys, mut as_read) = (self.0.select(numbers), Vec::new());
+        let mut keys = self.0.select(numbers);
+        let mut as_read = Vec::new();
         section::write(&mut keys.records(), &mut as_read)?;
         keys.comparison = Comparison::CARRIED;
         section::write(&mut keys.records(), out)?;

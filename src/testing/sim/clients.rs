@@ -260,7 +260,8 @@ impl World {
             return self.pipeline(node, count, timeout);
         }
         let is_ordered = self.chance.client.one_in(2);
-        let (mut together, mut of_list) = (Vec::<Proposal>::new(), None);
+        let mut together = Vec::<Proposal>::new();
+        let mut of_list = None;
         for _ in 0..count {
             let command = (self.subject.command)(&mut self.chance.client, self.clients.count);
             let own = self.deadline();
