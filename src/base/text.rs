@@ -6,6 +6,12 @@ const MAX_CHARS: usize = 2000;
 /// How much of a cut text stays at each end. An error often ends with its cause.
 const KEPT_CHARS: usize = 700;
 
+/// Quotes a name for a POSIX shell. Operators paste remedies, and a name may come from any client.
+pub fn quoted(name: &str) -> String {
+    let is_safe = name.chars().all(|c| c.is_ascii_alphanumeric() || "/-_.".contains(c));
+    if is_safe { name.to_owned() } else { format!("'{}'", name.replace('\'', r"'\''")) }
+}
+
 /// Escapes control characters, and those that break a line or reorder the text around them.
 pub fn escaped(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());

@@ -49,7 +49,7 @@ impl From<Failure> for Error {
     fn from(failure: Failure) -> Self {
         match failure {
             Failure::Error(error) | Failure::Applied(error, _) => error,
-            Failure::KeyExpired(_) => Self::not_ready(KEY_FORGOTTEN.to_owned()),
+            Failure::KeyExpired(_) => Self::not_ready(KEY_FORGOTTEN),
             Failure::Missed(missed) | Failure::Retracted(missed, _) => {
                 Self::not_ready(missed.to_string())
             }

@@ -18,12 +18,7 @@ impl Mailbox {
             let mut status = self.replica.status.subscribe();
             let mut limit = pin!(clock::sleep(self.timeout));
             let gate = &self.replica.host.gate;
-            loop {
-                let Some(waiting) = gate.find(Sort::Single, gate::Call::Read, Verdict::Waits)
-                else {
-                    gate.admit(Sort::Single, gate::Call::Read)?;
-                    return Ok(self.timeout.saturating_sub(began.elapsed()));
-                };
+            while let Some(waiting) = gate.find(Sort::Single, gate::Call::Read, Verdict::Waits) {
                 if self.replica.host.phase() >= Phase::Stopping {
                     return Err(Error::ShuttingDown);
                 }
@@ -34,6 +29,8 @@ impl Mailbox {
                     changed => self.explain(changed)?,
                 }
             }
+            gate.admit(Sort::Single, gate::Call::Read)?;
+            Ok(self.timeout.saturating_sub(began.elapsed()))
         })
     }
 

@@ -11,7 +11,7 @@ use std::fmt;
 use serde::Serialize;
 
 use super::fitness::unfit;
-use super::gate::{Call, Refusal};
+use super::gate::Refusal;
 use super::quorum::{Fitness, Link};
 use super::{MemberStatus, Status, Uncompared, quorum_of};
 use crate::base::protocol::Release;
@@ -176,18 +176,6 @@ pub(crate) enum ReplayHold {
     Opposed,
 }
 
-impl ReplayHold {
-    pub(crate) fn reason(self) -> &'static str {
-        match self {
-            Self::Checking => "this node is checking the replay of its log",
-            Self::Opposed => {
-                "this program changes results that callers got (replay-differs). If this \
-                 persists, stop the rollout. See docs/not-serving.md#a-node-is-held"
-            }
-        }
-    }
-}
-
 /// What a node knows about the replicas, beyond the facts in its `Status`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Replicas {
@@ -238,11 +226,6 @@ pub(crate) enum CopyAtStop {
 }
 
 impl Replicas {
-    /// Whether such a call waits or is refused.
-    pub(crate) fn stops(&self, call: Call) -> bool {
-        self.refusals.iter().any(|refusal| refusal.stops(call))
-    }
-
     /// Whether a member is known to differ from the majority, or is held.
     pub(crate) fn differs(&self, id: NodeId) -> bool {
         self.held.contains(&id) || self.difference.iter().any(|known| known.is_in_minority(id))

@@ -158,11 +158,11 @@ impl Refusal {
     pub(crate) fn refuses_joins(&self) -> bool {
         self.cause == Cause::MemberElsewhere
     }
+}
 
-    /// Whether it keeps a replica from serving such a call now.
-    pub(crate) fn stops(&self, call: Call) -> bool {
-        self.state.verdict(Sort::Any, call) != Verdict::Serves
-    }
+/// Whether such a call waits or is refused in these states, which a replica is about to publish.
+pub(crate) fn stops(refusals: &[Refusal], call: Call) -> bool {
+    refusals.iter().any(|refusal| refusal.state.verdict(Sort::Any, call) != Verdict::Serves)
 }
 
 impl From<Refusal> for Error {

@@ -318,15 +318,14 @@ impl Target {
             }
         };
 
-        let not_ready = |reason| Error::not_ready(reason);
-        let meta = SnapshotMeta::from_pb(header).map_err(not_ready)?;
+        let meta = SnapshotMeta::from_pb(header).map_err(Error::not_ready)?;
         // A file at a lower index could replace a local snapshot.
         if meta.position.index < index {
-            return Err(not_ready(format!("its snapshot does not cover index {index}")));
+            return Err(Error::not_ready(format!("its snapshot does not cover index {index}")));
         }
         let index = meta.position.index;
         let size = meta.size;
-        let sessions = Box::new(sessions::recorded(record, index).map_err(not_ready)?);
+        let sessions = Box::new(sessions::recorded(record, index).map_err(Error::not_ready)?);
         // The file, and the copy that a database restores it into.
         files::require_space(replica, size.saturating_mul(2)).await?;
 
@@ -345,7 +344,7 @@ impl Target {
 
         self.check(&mut file, &meta, source).await?;
         if file.take(|_, writer| writer.finish()).await? != meta {
-            return Err(not_ready("another file of the same name is in use".to_owned()));
+            return Err(Error::not_ready("another file of the same name is in use"));
         }
 
         let install = ResyncStep::Install { ticket, source, meta: Box::new(meta), sessions };

@@ -10,7 +10,7 @@ mod answers;
 mod tests;
 
 pub use super::facts::{GroupStatus, NodeStatus, ReplicaState, ReplicaStatus, Selection};
-pub use crate::base::text::escaped;
+pub use crate::base::text::{escaped, quoted};
 pub use crate::config::units::parse_duration;
 pub use crate::types::commands::{
     Action, ArchiveTask, Command, FORGOTTEN, NOT_UNDERSTOOD, Name, OnArchive, OnGroups, OnRestore,
@@ -30,10 +30,4 @@ pub fn inspect_head(input: impl std::io::Read) -> std::io::Result<Option<crate::
         Err(crate::error::StorageError::Io { source, .. }) => Err(source),
         Err(_) => Ok(None),
     }
-}
-
-/// Quotes a name for a POSIX shell. Operators paste remedies, and a name may come from any client.
-pub fn quoted(name: &str) -> String {
-    let is_safe = name.chars().all(|c| c.is_ascii_alphanumeric() || "/-_.".contains(c));
-    if is_safe { name.to_owned() } else { format!("'{}'", name.replace('\'', r"'\''")) }
 }

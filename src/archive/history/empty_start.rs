@@ -80,7 +80,7 @@ async fn check(member: &Member, root: &Mailbox) {
         let found = match timeout(pause * PATIENCE, &mut search).await {
             Ok(found) => found,
             Err(_) => {
-                if replica.alarm(Kind::AwaitsRestore).is_none() {
+                if replica.host.gate.has(&[State::NewCluster]) {
                     report("the destination does not answer");
                 }
                 search.await

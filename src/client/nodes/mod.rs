@@ -458,7 +458,7 @@ impl Nodes {
                  or create a new client if the cluster was bootstrapped again"
             );
             drop(known);
-            tracing::warn!(target: "raftline", addr = %link.addr, %reason, "skipping an address");
+            tracing::warn!(target: "raftline", addr = ?link.addr, ?reason, "skipping an address");
             return Err(Error::WrongCluster(reason));
         }
 

@@ -13,6 +13,8 @@ pub(super) struct Hosting {
     /// The voter that campaigns first, and the seed that orders the others. None unless the group
     /// is hosted.
     pub(super) order: Option<(RaftId, u64)>,
+    /// The name of a hosted group, for the commands that its errors advise.
+    pub(super) name: Box<str>,
     /// Whether the writes of the hosted groups are stalled. The batches of this replica cannot show
     /// that: they wait behind those of others, and group 0 seldom has any.
     pub(super) disk_stalled: bool,

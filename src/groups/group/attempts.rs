@@ -19,6 +19,7 @@ use crate::error::{Error, Outcome, Result};
 use crate::groups::directory::Directory;
 use crate::groups::lookup::Lookup;
 use crate::mailbox::{Answer, Consistency, Mailbox};
+use crate::status::gate::{Call, Verdict};
 use crate::types::Index;
 
 pub(super) struct Attempts<'a> {
@@ -92,10 +93,16 @@ impl Attempts<'_> {
         }
     }
 
-    /// Takes the error of an attempt. Returns `Ok` if the call goes on with another group.
+    /// Takes the error of an attempt. Returns `Ok` if the call goes on with another group. A timeout
+    /// becomes the state for which the local replica makes calls wait, if there is one.
     pub(super) async fn recover(&mut self, error: Error) -> Result<()> {
         match error {
             Error::NoSuchGroup { .. } => return Box::pin(self.look_again()).await,
+            Error::Timeout => {
+                let local = self.target.hosted();
+                let state = local.and_then(|it| it.replica.find(Call::Write, Verdict::Waits));
+                return Err(state.map_or(error, Error::from));
+            }
             _ if error.outcome() == Outcome::Applied => self.confirm(),
             _ => {}
         }

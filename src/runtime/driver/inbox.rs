@@ -90,16 +90,18 @@ impl Inbox {
         self.post(|state| state.input.completions.push(event));
     }
 
-    /// Posts the applied index and the digests of the replies. A wake-up per batch is too costly, so
-    /// it wakes the loop only after [`Inbox::await_store`].
-    pub(crate) fn applied(&self, index: Index, batch: Work, digests: &[(Index, ReplyDigest)]) {
+    /// Posts the digests of replies without waking the loop.
+    pub(crate) fn replied(&self, digests: &[(Index, ReplyDigest)]) {
         let replied = digests
             .iter()
             .map(|&(index, digest)| Event::Comparison(ComparisonEvent::Replied { index, digest }));
-        let mut state = lock(&self.state);
-        state.input.completions.extend(replied);
-        state.input.completions.push(Event::Applied { index, batch });
-        drop(state);
+        lock(&self.state).input.completions.extend(replied);
+    }
+
+    /// Posts the applied index. A wake-up per batch is too costly, so it wakes the loop only after
+    /// [`Inbox::await_store`].
+    pub(crate) fn applied(&self, index: Index, batch: Work) {
+        lock(&self.state).input.completions.push(Event::Applied { index, batch });
         if !self.ignores_store.load(Ordering::Relaxed) {
             self.nudge();
         }

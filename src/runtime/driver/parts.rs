@@ -21,7 +21,7 @@ use crate::config::Config;
 use crate::consensus::node::effect::{Effect, Obsolete};
 use crate::consensus::node::{Boot, Node};
 use crate::error::{Error, Result};
-use crate::status::gate::Call;
+use crate::status::gate::{self, Call};
 use crate::storage::snapshot::dir::SnapshotDir;
 use crate::storage::vfs::Vfs;
 use crate::store::digest::Internals as _;
@@ -149,7 +149,7 @@ impl Parts {
             }
             Effect::Publish(condition) => replica.publish(*condition),
             Effect::PublishReplicas(replicas) => {
-                replica.feed.hold(replicas.stops(Call::Feed));
+                replica.feed.hold(gate::stops(&replicas.refusals, Call::Feed));
                 #[cfg(feature = "archive")]
                 replica.report_wrong_state(&replicas);
                 replica.gate.change(|refusals| refusals.clone_from(&replicas.refusals));

@@ -83,6 +83,6 @@ impl ValueTypes {
 /// replica may run an older program than the group, so that another node may succeed.
 fn undecodable(reason: String) -> Error {
     // The reason may quote a value that the filter would hide from the client.
-    tracing::warn!(target: "raftline", %reason, "a change cannot be decoded for the watchers");
+    tracing::warn!(target: "raftline", ?reason, "a change cannot be decoded for the watchers");
     Error::not_ready("the program of this node cannot decode a change")
 }

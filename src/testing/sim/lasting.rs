@@ -98,6 +98,13 @@ impl World {
             && [Knob::Weights, Knob::SlowCapture].iter().all(|knob| self.plan.get(*knob) == 0)
             && matches!(self.defect_of(majority), Some(Defect::Bandwidth(_)));
         let mut elections_end = if is_only_narrow { self.now() } else { deadline };
+        // Leaders try a heavier voter again, ever more rarely, even if its disk makes it lose.
+        let others = self.ids(|machine| !majority.contains(&machine.id));
+        if self.plan.get(Knob::Weights) > 0
+            && matches!(self.defect_of(&others), Some(Defect::SlowSync(_)))
+        {
+            elections_end = end;
+        }
         let mut term = first_term;
         let mut may_be_replaced = true;
         let mut write_due = deadline;

@@ -243,7 +243,8 @@ impl World {
         self.marks.hit_if(Mark::StartsWithout, boot.snapshot_lost);
         let other = boot.snapshot.as_ref().filter(|_| boot.snapshot_lost);
         let starts_from = other.map(|(record, _)| record.position);
-        let node = Node::new(&self.deployed_config(id), boot, seed, &self.trace.logger(id))?;
+        let deployed = self.deployed_config(id);
+        let node = Node::new(&deployed, boot, seed, &self.trace.logger(id))?;
         // Most nodes keep only a few entries in memory (R28).
         let unloads = storage.log.reads_back();
         let node =
@@ -260,6 +261,7 @@ impl World {
             clock,
             timer: None,
             starts_from,
+            program_version: deployed.program_version,
             raft_id,
             snapshots: storage.snapshots,
             boot_counters: BootCounters::default(),

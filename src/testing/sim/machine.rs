@@ -49,6 +49,7 @@ pub(super) struct Running {
     /// The snapshot from which the node started instead of the one that its log names.
     pub(super) starts_from: Option<Position>,
     pub(super) raft_id: RaftId,
+    pub(super) program_version: u32,
     pub(super) snapshots: SnapshotDir,
     pub(super) boot_counters: BootCounters,
     /// Whether a turn of the event loop is scheduled.

@@ -69,7 +69,7 @@ pub(super) struct Oracle {
     pub(super) memberships: BTreeMap<Index, Membership>,
     pub(super) ledger: Ledger,
     pub(super) read_answers: ReadAnswers,
-    raises: Raises,
+    pub(super) raises: Raises,
     pub(super) names: BTreeMap<RaftId, (NodeId, Incarnation)>,
     /// The current disk of each machine.
     pub(super) incarnations: BTreeMap<NodeId, Incarnation>,

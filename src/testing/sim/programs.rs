@@ -37,20 +37,28 @@ impl World {
 
 /// The committed entries that name a program version. It is read from the log, not from a node.
 #[derive(Debug, Default)]
-pub(super) struct Raises(BTreeMap<Index, u32>);
+pub(super) struct Raises {
+    versions: BTreeMap<Index, u32>,
+    first_command: Option<Index>,
+}
 
 impl Raises {
     pub(super) fn commits(&mut self, index: Index, kind: u8, data: &Bytes) {
         if kind == EntryKind::Normal as u8
-            && let Ok(Envelope::Commands(_, notes)) = envelope::read(data, NEWEST)
-            && notes.program > 0
+            && let Ok(Envelope::Commands(commands, notes)) = envelope::read(data, NEWEST)
         {
-            self.0.insert(index, notes.program);
+            self.versions.extend((notes.program > 0).then_some((index, notes.program)));
+            self.first_command = self.first_command.or((!commands.is_empty()).then_some(index));
         }
     }
 
+    /// The version that the cluster has reached while it was unused.
+    pub(super) fn before_use(&self) -> u32 {
+        self.version_at(self.first_command.unwrap_or(Index::MAX))
+    }
+
     fn version_at(&self, index: Index) -> u32 {
-        self.0.range(..=index).map(|(_, version)| *version).max().unwrap_or(0)
+        self.versions.range(..=index).map(|(_, version)| *version).max().unwrap_or(0)
     }
 
     /// Checks the context of a command or a no-op that a Store is about to get.

@@ -109,7 +109,8 @@ impl World {
         }
         // An unused cluster takes the program version of the members that answer (R22).
         if matches!(cause, Cause::Node(Error::Config { field: "program_version", .. }))
-            && !self.clients.done.iter().any(|record| record.is_answered_write())
+            && let Some(running) = self.machines[&id].process()
+            && running.program_version < self.oracle.raises.before_use()
         {
             self.at(id).vfs = self.at(id).vfs.duplicate();
             self.end_process(id);

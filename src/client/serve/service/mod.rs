@@ -170,9 +170,11 @@ impl Served {
     /// applied".
     async fn migrate(&self, deadline: Instant) -> Result<()> {
         let migrated = ready_by(deadline, self.state.one()?.migrate()).await;
-        migrated.map_err(|_| Error::Timeout)?.map_err(|error| match error.outcome() {
-            Outcome::NotApplied => error,
-            Outcome::Applied | Outcome::Unknown => Error::not_ready(error.to_string()),
+        self.mailbox.explain(migrated.unwrap_or(Err(Error::Timeout))).map_err(|error| {
+            match error.outcome() {
+                Outcome::NotApplied => error,
+                Outcome::Applied | Outcome::Unknown => Error::not_ready(error.to_string()),
+            }
         })
     }
 

@@ -37,6 +37,10 @@ impl Node {
         self.shrink();
     }
 
+    pub(crate) fn set_name(&mut self, name: Box<str>) {
+        self.core.hosting.name = name;
+    }
+
     /// Sets what the catalogue wants of the group.
     pub(crate) fn set_placement(&mut self, placement: Placement) {
         if let Some((first, _)) = &mut self.core.hosting.order {

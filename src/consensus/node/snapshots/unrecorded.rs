@@ -31,7 +31,7 @@ impl Snapshots {
     pub(super) fn refuse_lasting(&mut self) {
         let lasts = |purpose| !matches!(purpose, Purpose::Backup | Purpose::Resync);
         for (.., reply) in self.requests.extract_if(.., |(_, purpose, _)| lasts(*purpose)) {
-            reply.send(Err(Error::not_ready(KEEPS_HISTORY.to_owned())));
+            reply.send(Err(Error::not_ready(KEEPS_HISTORY)));
         }
     }
 

@@ -6,6 +6,7 @@ use crate::config::Checks;
 use crate::consensus::node::event::{ComparisonEvent, Event, Purpose, SnapshotEvent};
 use crate::error::Result;
 use crate::status::comparison::ReplayHold;
+use crate::status::gate;
 use crate::types::{Index, NodeId, SnapshotMeta};
 
 /// A cluster of version 0 that has applied "delete" at the returned index.
@@ -96,7 +97,7 @@ fn r57_a_held_node_does_not_count_as_wrong_before_the_leader_knows_of_its_replay
     run(&mut c, 3, 1, "delete");
     let replicas = c.node(3).replicas();
     assert!(
-        replicas.stops(crate::status::gate::Call::Source) && replicas.is_only_in_replay,
+        gate::stops(&replicas.refusals, gate::Call::Source) && replicas.is_only_in_replay,
         "the archive would doubt its bases"
     );
 }

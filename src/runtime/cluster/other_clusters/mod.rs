@@ -237,7 +237,9 @@ impl Watch {
 
         let conflicts = || findings.values().filter_map(|found| found.conflict.as_ref());
         let describe = |conflict: &Conflict| format!("{}{served}", conflict.detail);
-        let refusal = conflicts().next().map(|conflict| Refusal {
+        // Only `MemberElsewhere` also refuses joins, so it goes first.
+        let first = conflicts().min_by_key(|conflict| conflict.kind != Kind::MemberElsewhere);
+        let refusal = first.map(|conflict| Refusal {
             cause: conflict.kind.cause(),
             ..State::Forked.because(format!("{}: {}", describe(conflict), conflict.kind.remedy()))
         });

@@ -122,6 +122,10 @@ impl<S: Store> Task<S> {
         if count > 0 {
             self.failures.end_wait();
         }
+        // A caller may stop the node as soon as it has its reply, whose digest must be recorded (R57).
+        if has_digests && !exceptions.must_fail {
+            self.report_replies(&entries[..count]);
+        }
         answer(entries, &counts, answers, &self.failures.skips().whole, unapplied);
         if let Ended::Failed(failed) = ended {
             return Err(self.report_failed_batch(failed).await);
@@ -138,7 +142,8 @@ impl<S: Store> Task<S> {
         if self.stopped.is_some() {
             Box::pin(self.check_stopped()).await;
         }
-        self.report_applied(work, has_digests)?;
+        self.report_deadline()?;
+        self.shared.replica.inbox.applied(applied, work);
         self.batches += 1;
         if matches!(self.batches, 1 | 4 | 16 | 256 | 4096) {
             self.try_types();
@@ -165,13 +170,12 @@ impl<S: Store> Task<S> {
         failed.into_error(remedy)
     }
 
-    fn report_applied(&mut self, work: Work, has_digests: bool) -> Result<()> {
-        self.report_deadline()?;
-        let digests = if has_digests { of_last_batch(&*self.store) } else { &[] };
+    fn report_replies(&self, applied: &[Committed]) {
+        let digests = of_last_batch(&*self.store);
+        let last = applied.last().map_or(0, |entry| entry.index);
         // A batch that ran out of space may have digests of an entry that is tried again.
-        let whole = digests.partition_point(|(index, _)| *index <= self.applied);
-        self.shared.replica.inbox.applied(self.applied, work, &digests[..whole]);
-        Ok(())
+        let whole = digests.partition_point(|(index, _)| *index <= last);
+        self.shared.replica.inbox.replied(&digests[..whole]);
     }
 
     /// Whether the program marks this command as one that frees disk space. A panic counts as no.

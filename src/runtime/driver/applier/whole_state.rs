@@ -276,7 +276,7 @@ impl<S: Store> Task<S> {
             info!(self.shared.replica.logger, "the state was replaced by a backup"; "index" => index, "bytes" => size);
         }
         self.applied = index;
-        self.shared.replica.inbox.applied(index, Work::default(), &[]);
+        self.shared.replica.inbox.applied(index, Work::default());
         self.failures.note_success(self.applied).await;
         Ok(())
     }

@@ -161,8 +161,8 @@ impl Port for ReplicaPort {
             let known = lock(&self.parts.replica.replicas);
             self.share.published(metrics, &status, &known, node);
             // A leader that differs must not act on its state while it hands over (R49).
-            let is_sound_leader = status.role == Role::Leader && !known.stops(Call::Source);
-            self.seat.hold(is_sound_leader.then_some(status.term));
+            let is_sound = self.parts.replica.admit(Call::Source).is_ok();
+            self.seat.hold((status.role == Role::Leader && is_sound).then_some(status.term));
         }
 
         self.seat.committed(node.commit_index());

@@ -108,14 +108,9 @@ impl ReplicaHandle {
         self.alarms.knows_restores.store(true, Ordering::Release);
     }
 
-    /// Fails while the catalogue may lack an unfinished restore (R86).
-    fn check_knows_restores(&self) -> Result<()> {
-        if self.is_catalogue() && !self.alarms.knows_restores.load(Ordering::Acquire) {
-            return Err(Error::not_ready(
-                "the catalogue of this node has not caught up since its start",
-            ));
-        }
-        Ok(())
+    /// Whether the catalogue may lack an unfinished restore (R86).
+    fn may_miss_restore(&self) -> bool {
+        self.is_catalogue() && !self.alarms.knows_restores.load(Ordering::Acquire)
     }
 
     /// Fails while this node waits for its promotion. A rollout that went on to the next machine
@@ -174,21 +169,19 @@ impl ReplicaHandle {
             || self.alarms.groups_behind.load(Ordering::Relaxed);
 
         // A state that ends by itself is named last, because it may only wait for another problem.
-        let passing = match self.find(Call::Ready, Verdict::Refuses) {
-            Some(refusal) if refusal.needs_operator && !drops_entries => return Err(refusal.into()),
-            passing => passing,
-        };
-        let reason = match (health.level, passing) {
+        let refusal = self.find(Call::Ready, Verdict::Refuses);
+        let reason = match (health.level, refusal) {
             _ if drops_entries => "the disk of this node is full: free some space".to_owned(),
+            (_, Some(refusal)) if refusal.needs_operator => return Err(refusal.into()),
             (Level::Unavailable, None) => health.summary,
             (Level::Unavailable, _) if !status.has_leader() => health.summary,
             (_, Some(refusal)) => return Err(refusal.into()),
             _ if is_loading => "the replicas of this node are starting".to_owned(),
             _ if is_behind => "this node has not caught up since its start".to_owned(),
-            _ => {
-                self.check_knows_restores()?;
-                return self.check_no_pending_vote(&status);
+            _ if self.may_miss_restore() => {
+                "the catalogue of this node has not caught up since its start".to_owned()
             }
+            _ => return self.check_no_pending_vote(&status),
         };
         Err(Error::not_ready(reason))
     }
@@ -311,11 +304,11 @@ impl ReplicaHandle {
 #[test]
 fn r60_a_catalogue_that_has_not_caught_up_does_not_rule_out_a_restore() {
     let replica = ReplicaHandle::for_tests(crate::config::Config::default());
-    assert!(replica.check_knows_restores().is_ok());
+    assert!(!replica.may_miss_restore());
     replica.host.has_groups.store(true, Ordering::Relaxed);
-    assert!(replica.check_knows_restores().is_err());
+    assert!(replica.may_miss_restore());
     replica.set_knows_restores();
-    assert!(replica.check_knows_restores().is_ok());
+    assert!(!replica.may_miss_restore());
 }
 
 #[test]

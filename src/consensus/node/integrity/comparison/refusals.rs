@@ -5,6 +5,8 @@ use crate::consensus::node::core::Core;
 use crate::status::comparison::ReplayHold;
 use crate::status::gate::{Refusal, State};
 
+const CHECKING: &str = "this node is checking the replay of its log";
+
 impl Core {
     /// The refusal of a replica that is held or isolated.
     pub(in crate::consensus::node) fn own_refusal(&self) -> Refusal {
@@ -20,8 +22,11 @@ impl Core {
             all.push(State::Differs.because(self.refusal()));
         }
         all.extend(self.replay_hold().map(|hold| match hold {
-            ReplayHold::Opposed => State::Opposed.because(hold.reason()),
-            ReplayHold::Checking => State::Checking.because(hold.reason()),
+            ReplayHold::Opposed => State::Opposed.because(
+                "this program changes results that callers got (replay-differs). If this \
+                 persists, stop the rollout. See docs/not-serving.md#a-node-is-held",
+            ),
+            ReplayHold::Checking => State::Checking.because(CHECKING),
         }));
         if self.hosting.replays == Some(ReplayHold::Opposed) {
             all.push(
@@ -29,7 +34,7 @@ impl Core {
             );
         }
         if self.may_be_held() {
-            all.push(State::Replaying.because(ReplayHold::Checking.reason()));
+            all.push(State::Replaying.because(CHECKING));
         }
 
         let Some(leader) = self.leader().map(|leader| leader.id) else { return all };

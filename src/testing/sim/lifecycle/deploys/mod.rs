@@ -121,6 +121,11 @@ impl Scenario for Deploys {
         let run = async {
             self.cluster.start(self.ids.len() as u64).await.expect("a cluster begins");
             self.fill().await;
+            // Of two nodes, only one that has applied the first replayed order under the old release
+            // can confirm that its reply was only reworded. So no snapshot may cover all of those.
+            if self.release == Release::Reworded {
+                self.order(self.ids[0], false).await.expect("an order");
+            }
             match (self.release, self.has_database) {
                 (Release::Skewed, _) => self.skew().await,
                 (Release::Naive, true) => self.outvote().await,
