@@ -49,7 +49,7 @@ pub(crate) struct Flags {
     #[arg(long)]
     shared_runtime: bool,
     #[arg(long)]
-    groups: bool,
+    pub(crate) groups: bool,
     /// Serves the table of `full-disks` instead of the map. It ignores `--compare-every`, because
     /// each comparison reads the whole table.
     #[arg(long)]
@@ -65,6 +65,8 @@ pub(crate) struct Flags {
     repair_after_seconds: u64,
     #[arg(long, default_value_t = 0)]
     program_version: u32,
+    #[arg(long)]
+    max_program_version: Option<u32>,
 }
 
 /// The reads of [`Kv`], whose transaction has another type in each database.
@@ -105,6 +107,7 @@ pub(crate) async fn run(flags: &Flags, database: Option<Database>) -> Result<(),
         advertise_addr: Some(flags.advertise_addr.clone()),
         own_thread: !flags.shared_runtime,
         program_version: flags.program_version,
+        max_program_version: flags.max_program_version,
         ..serde_json::from_slice(&std::fs::read(&flags.config)?)?
     };
     let lines = slog_term::FullFormat::new(slog_term::PlainSyncDecorator::new(std::io::stderr()));

@@ -150,7 +150,8 @@ enum What {
         rest: u64,
     },
     /// Deploys six releases of a program under load, node by node and all at once. Without
-    /// `--state`, it runs in memory and on both databases.
+    /// `--state`, it runs in memory and on both databases. It also takes a capped rollout back and
+    /// completes one, in memory and on SQLite, with and without groups.
     Deploys(deploys::Cells),
     /// Runs all scenarios except `found`, `plain`, `life`, `full-disks`, `growth`, `deploys` and
     /// `upgrade`.
@@ -290,6 +291,7 @@ fn example(args: &Args, name: &str) -> Result<PathBuf, Failure> {
 fn program(args: &Args, what: &What) -> Result<Program, Failure> {
     let has_groups = matches!(what, What::Groups { .. } | What::Growth { .. })
         || matches!(what, What::Secrets { groups: true })
+        || matches!(what, What::Deploys(cell) if cell.groups)
         || matches!(what, What::FullDisks(cell) if cell.layout == ["groups"]);
     if has_groups || args.state.is_some() || matches!(what, What::Deploys(_)) {
         return Ok(Program { path: std::env::current_exe()?, database: args.state, has_groups });
@@ -368,10 +370,7 @@ fn name(scenario: &What, database: Option<Database>) -> String {
         What::Storage { .. } => "storage".to_owned(),
         What::Groups { nodes, .. } => format!("{nodes} nodes with groups"),
         What::Growth { .. } => "growth".to_owned(),
-        What::Deploys(cell) if cell.order == Some(deploys::Order::Rolling) => {
-            "rolling deploys".to_owned()
-        }
-        What::Deploys(_) => "deploys at once".to_owned(),
+        What::Deploys(cell) => cell.name().to_owned(),
         What::Gate => "gate".to_owned(),
         What::Short => "short".to_owned(),
         What::Node(_) => "node".to_owned(),

@@ -9,7 +9,7 @@ mod rehearsal;
 mod replicas;
 mod rules;
 mod undo;
-mod unfinished;
+pub(crate) mod unfinished;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -4,7 +4,7 @@
 mod fifth;
 mod fourth;
 mod pinned;
-mod rise;
+pub(crate) mod rise;
 mod second;
 mod sixth;
 mod stored;
@@ -34,10 +34,10 @@ mod archives;
 mod books;
 #[expect(dead_code, reason = "it writes the directories; this module only reads them")]
 #[path = "../released/generator.rs"]
-mod generator;
+pub(crate) mod generator;
 #[expect(dead_code, reason = "one of its programs only writes a directory")]
 #[path = "../released/held.rs"]
-mod held;
+pub(crate) mod held;
 #[path = "../released/notes.rs"]
 mod notes;
 #[path = "../released/pins/mod.rs"]

@@ -8,8 +8,11 @@
 //! - After each deploy the cluster reaches the version of the release, and snapshots go on.
 //! - Every replica has the sales that callers were told of, and a retry gets the first result.
 //! - Times from before and after the changed rule restore to what callers saw.
+//!
+//! The cells of [`capped`] deploy a single release instead, under `Config::max_program_version`.
 
 pub(crate) mod calls;
+mod capped;
 mod forgotten;
 mod load;
 pub(crate) mod seats;
@@ -46,6 +49,8 @@ pub(crate) enum Order {
     Rolling,
     /// All at once: by SIGTERM in every third deploy, and otherwise by SIGKILL.
     Together,
+    /// Node by node under a cap of the version: there, back, there again, and then without the cap.
+    Capped,
 }
 
 /// The cells to run.
@@ -58,6 +63,9 @@ pub(crate) struct Cells {
     /// refusal.
     #[arg(long)]
     forget_if: bool,
+    /// The state is in a group. Only with `--order capped`.
+    #[arg(long, requires = "order")]
+    pub(crate) groups: bool,
 }
 
 impl Cells {
@@ -66,14 +74,29 @@ impl Cells {
         let states = [None, Some(Database::Sqlite), Some(Database::Redb)];
         let mistake = if self.forget_if { " --forget-if" } else { "" };
         let lines = |state: Option<Database>| {
+            let mut orders = vec!["rolling", "together"];
+            if !self.forget_if && state != Some(Database::Redb) {
+                orders.extend(["capped", "capped --groups"]);
+            }
+
             let state = state.map(|one| format!(" --state {}", one.name())).unwrap_or_default();
-            ["rolling", "together"].map(|order| format!("deploys --order {order}{state}{mistake}"))
+            orders.into_iter().map(move |order| format!("deploys --order {order}{state}{mistake}"))
         };
         states
             .into_iter()
             .filter(|state| only.is_none() || *state == only)
             .flat_map(lines)
             .collect()
+    }
+
+    /// The name of a single cell, without its sort of state.
+    pub(crate) fn name(self) -> &'static str {
+        match self.order {
+            Some(Order::Rolling) => "rolling deploys",
+            Some(Order::Capped) if self.groups => "capped deploys with groups",
+            Some(Order::Capped) => "capped deploys",
+            Some(Order::Together) | None => "deploys at once",
+        }
     }
 }
 
@@ -86,6 +109,8 @@ struct Cell<'a> {
     executables: tempfile::TempDir,
     /// The release that is being deployed.
     release: Release,
+    /// `Config::max_program_version` of the nodes that start from now on.
+    cap: Option<u32>,
 }
 
 /// Runs one cell, and returns a summary.
@@ -98,21 +123,31 @@ pub(crate) async fn run(
     dir: &Path,
     seed: u64,
 ) -> Result<String, Failure> {
+    let is_capped = cells.order == Some(Order::Capped);
+    if cells.groups && (!is_capped || program.database == Some(Database::Redb)) {
+        return Err("--groups needs --order capped, and a state in memory or in SQLite".into());
+    }
+    if cells.forget_if && is_capped {
+        return Err("--forget-if needs --order rolling or --order together".into());
+    }
+
     std::fs::create_dir_all(dir.join("archive"))?;
     let cluster = places::with_settings(NODES, program, dir, SETTINGS)?;
     let load = Load::new(cluster.http_addrs());
     let mut cell = Cell {
         cluster,
         load: &load,
-        is_rolling: cells.order == Some(Order::Rolling),
+        is_rolling: cells.order != Some(Order::Together),
         forgets_if: cells.forget_if,
         seed,
         executables: tempfile::tempdir_in(dir)?,
-        release: Release::First,
+        release: if is_capped { capped::OLD } else { Release::First },
+        cap: None,
     };
     cell.bootstrap().await?;
+    let deploys = async { if is_capped { cell.run_capped().await } else { cell.run().await } };
     let result = tokio::select! {
-        result = cell.run() => result,
+        result = deploys => result,
         Err(e) = load.run() => Err(e),
     };
     result.map_err(|e| format!("{:?}: {e}", cell.release).into())
@@ -126,6 +161,10 @@ fn is_healthy(status: &Value) -> bool {
     status["health"].as_str().is_some_and(|health| health.starts_with("healthy"))
 }
 
+fn has_price(outcome: Outcome) -> bool {
+    matches!(outcome, Outcome::Sold(sale) if sale.price.is_some())
+}
+
 impl Cell<'_> {
     fn http(&self, id: u64) -> &str {
         &self.load.backend(id).http
@@ -135,7 +174,15 @@ impl Cell<'_> {
         self.build().await?;
         self.start_all().await?;
         self.cluster.wait_for_voters().await?;
-        self.flush().await.map(drop)
+        if !self.cluster.program.has_groups {
+            return self.flush().await.map(drop);
+        }
+
+        // The first question for its status creates the group.
+        for id in 1..=NODES {
+            self.await_status(id, "in the group", |s| number(s, "applied") > 0).await?;
+        }
+        Ok(())
     }
 
     async fn run(&mut self) -> Result<String, Failure> {
@@ -171,9 +218,10 @@ impl Cell<'_> {
         self.summary()
     }
 
-    /// The releases alternate between two files, because a copy is large.
+    /// The releases take turns in three files, because a copy is large. With two, the releases of a
+    /// capped rollout would share one.
     fn executable(&self, release: Release) -> PathBuf {
-        self.executables.path().join(format!("seats-{}", release as u8 % 2))
+        self.executables.path().join(format!("seats-{}", release as u8 % 3))
     }
 
     /// Makes an executable that differs from those of all earlier releases.
@@ -188,7 +236,9 @@ impl Cell<'_> {
 
     fn start(&mut self, id: u64, release: Release) -> Result<(), Failure> {
         let name = format!("--seats={release:?}");
+        let cap = self.cap.map(|cap| format!("--max-program-version={cap}"));
         let mut flags = vec![name.as_str()];
+        flags.extend(cap.as_deref());
         flags.extend(self.forgets_if.then_some("--forget-if"));
         self.cluster.equip(id, &self.executable(release), &flags)?;
         self.cluster.start(id)
@@ -213,6 +263,8 @@ impl Cell<'_> {
     }
 
     /// As [`Cluster::wait_until`], at a slower pace, because a cell spends most of its time here.
+    /// With groups, the indexes and the version are those of the group. The health stays that of
+    /// the node, which covers its groups.
     async fn await_status(
         &mut self,
         id: u64,
@@ -221,7 +273,14 @@ impl Cell<'_> {
     ) -> Result<Value, Failure> {
         let deadline = Deadline::new(TIMEOUT);
         loop {
-            let status = self.cluster.wait_until(id, "answering", |_| true).await?;
+            let mut status = self.cluster.wait_until(id, "answering", |_| true).await?;
+            if self.cluster.program.has_groups {
+                let group = Admin::Status.send::<Value>(self.http(id)).await.unwrap_or_default();
+                for field in ["applied", "snapshot", "program_version"] {
+                    status[field] = group[field].clone();
+                }
+            }
+
             if condition(&status) {
                 return Ok(status);
             }
@@ -235,6 +294,13 @@ impl Cell<'_> {
         self.await_status(id, "between two snapshots", |s| REPLAYED.contains(&above(s)))
             .await
             .map(drop)
+    }
+
+    /// Waits until the callers have this many receipts in all.
+    async fn await_calls(&self, total: usize) {
+        while self.load.count(|_| true) < total {
+            sleep(PAUSE).await;
+        }
     }
 
     async fn replace(&mut self, id: u64, release: Release) -> Result<(), Failure> {
@@ -290,9 +356,9 @@ impl Cell<'_> {
     }
 
     async fn check_deploy(&mut self) -> Result<(), Failure> {
-        let version = self.release.version();
-        let has_risen = |s: &Value| s["program_version"] == version;
-        let status = self.await_status(1, "at the new version", has_risen).await?;
+        let version = self.cap.unwrap_or(self.release.version());
+        let has_version = |s: &Value| s["program_version"] == version;
+        let status = self.await_status(1, &format!("at version {version}"), has_version).await?;
         let has_snapshot = |s: &Value| number(s, "snapshot") > number(&status, "applied");
         // A few rows of each caller under the new version.
         let end = self.load.count(|_| true) + 40;
@@ -302,9 +368,7 @@ impl Cell<'_> {
                 self.await_status(id, "healthy", is_healthy).await?;
             }
         }
-        while self.load.count(|_| true) < end {
-            sleep(PAUSE).await;
-        }
+        self.await_calls(end).await;
         self.load.audit().await
     }
 
@@ -344,8 +408,8 @@ impl Cell<'_> {
         self.load.check_sales(Some(to)).await
     }
 
-    /// Also checks that each change has had an effect, so that the run proves something.
-    fn summary(&self) -> Result<String, Failure> {
+    /// Checks that no node has ever been held or isolated, or has reported a difference.
+    fn check_logs(&self) -> Result<(), Failure> {
         for node in &self.cluster.nodes {
             replicas::check_log(node.log())?;
             let log = std::fs::read_to_string(node.log())?;
@@ -353,8 +417,14 @@ impl Cell<'_> {
                 return Err(format!("a correct release was refused: {line}").into());
             }
         }
+        Ok(())
+    }
+
+    /// Also checks that each change has had an effect, so that the run proves something.
+    fn summary(&self) -> Result<String, Failure> {
+        self.check_logs()?;
         let calls = self.load.count(|_| true);
-        let priced = self.load.count(|o| matches!(o, Outcome::Sold(sale) if sale.price.is_some()));
+        let priced = self.load.count(has_price);
         let limited = self.load.count(|o| o == Outcome::TooMany);
         let refunds = self.load.count(|o| o == Outcome::Refunded);
         let summary = format!(

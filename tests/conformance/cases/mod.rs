@@ -80,6 +80,7 @@ pub(crate) const CASES: &[Case] = cases![
     operations::resync: Scope::Operation,
     outcomes::no_quorum: Scope::All,
     changes::changes_across_crashes: Scope::All,
+    outcomes::many_across_a_crash: Scope::All,
     outcomes::version_gates: Scope::Typed,
     status::silent_member: Scope::Once(&[Way::Raft, Way::Local]),
     status::no_placeholder_address: Scope::Once(&[Way::Local]),

@@ -1,7 +1,12 @@
 //! What proposals and queries return.
 
-use raftline::{Consistency, Error, Outcome, Result};
+use std::cell::Cell;
 
+use raftline::transport::PROTOCOL;
+use raftline::{Consistency, Error, Outcome, Result, Status};
+
+use super::changes::next;
+use crate::Way;
 use crate::model::Command::{Needs, Padded, Push, Refuse};
 use crate::model::REFUSAL;
 use crate::site::{BRIEF, MAX_ENTRY, MAX_PENDING, Site, until};
@@ -48,6 +53,62 @@ pub(super) async fn many(site: &mut Site) {
     let counts: Vec<_> = replies.into_iter().map(Result::unwrap).collect();
     assert_eq!(counts, Vec::from_iter((before + 4..).take(all as usize)));
     assert_eq!(site.items().await[before..], Vec::from_iter((1..=3).chain(0..all)));
+}
+
+/// A list continues when the leader dies in its middle. Each command is applied once, and in order.
+pub(super) async fn many_across_a_crash(site: &mut Site) {
+    // A node sends a list in parts of a quarter of `MAX_PENDING`, so this takes twelve.
+    const LENGTH: u32 = 3 * MAX_PENDING;
+
+    let leader = site.nodes.leader().await;
+    if site.home == leader {
+        site.home = site.replicas.iter().copied().find(|id| *id != leader).unwrap();
+        site.reconnect().await;
+    }
+
+    // A new cluster begins with a protocol version that sends a list only once.
+    let resumes_lists = |status: &Status| status.protocol == PROTOCOL;
+    site.replica(leader).await.wait_for(resumes_lists).await.unwrap();
+    site.nodes.mailbox(site.home).wait_for(resumes_lists).await.unwrap();
+    site.settle().await;
+
+    let (items, index) = site.calls.query_with(Consistency::Linearizable).await.unwrap();
+    let before = items.len();
+    let mut on_leader = site.nodes.node(leader).calls().await.unwrap().changes(index.into());
+    let is_dead = Cell::new(false);
+
+    // The lists follow each other without a pause, so one is in flight whenever the crash comes.
+    let calls = &site.calls;
+    let lists = async {
+        let mut replies = Vec::new();
+        while !is_dead.get() {
+            let first = replies.len() as u32;
+            replies.extend(calls.propose_many((first..first + LENGTH).map(Push).collect()).await);
+        }
+        replies
+    };
+    let nodes = &mut site.nodes;
+    let death = async {
+        next(&mut on_leader).await;
+        drop(on_leader);
+        nodes.crash(leader).await;
+        is_dead.set(true);
+    };
+    let (replies, ()) = tokio::join!(lists, death);
+
+    for (count, reply) in (before + 1..).zip(&replies) {
+        match reply {
+            // Without a replica, a node may learn only that the command was applied.
+            Err(Error::ReplyLost { .. }) if site.way == Way::Routed => {}
+            _ => assert_eq!(reply.as_ref().ok(), Some(&count), "{reply:?}"),
+        }
+    }
+
+    site.nodes.restart(leader);
+    let expected = Vec::from_iter(0..replies.len() as u32);
+    for id in &site.replicas {
+        assert_eq!(site.items_of(*id).await[before..], expected, "node {id}");
+    }
 }
 
 /// A key gives the first outcome again, through any node, and changes nothing. Another command under

@@ -13,7 +13,7 @@ use super::*;
 
 /// What happens when a live Store restores a snapshot, except that of the group `early`.
 #[derive(Clone, Copy, Default, PartialEq)]
-enum Gate {
+pub(crate) enum Gate {
     #[default]
     Open,
     Fails,
@@ -23,10 +23,10 @@ enum Gate {
 }
 
 #[derive(Clone, Default)]
-struct Notes(Arc<watch::Sender<Gate>>);
+pub(crate) struct Notes(Arc<watch::Sender<Gate>>);
 
 /// Keeps its last command.
-struct Note {
+pub(crate) struct Note {
     text: Vec<u8>,
     gate: Notes,
 }
@@ -72,7 +72,7 @@ impl Store for Note {
 }
 
 impl Notes {
-    fn set(&self, gate: Gate) {
+    pub(crate) fn set(&self, gate: Gate) {
         self.0.send_replace(gate);
     }
 

@@ -1,92 +1,49 @@
 //! Brings nodes into the states of docs/not-serving.md, and compares every call with its row in that
 //! page (R92). Each state ends by the command that its error prints.
 
+mod differences;
+mod groups;
+mod hosts;
 mod sorts;
+mod table;
+mod waits;
 
+use std::fmt::Display;
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
 use futures::future::join_all;
 use raftline::archive::Archive;
-use raftline::{Cause, Config, Consistency, Error, Groups, Level, Mailbox};
+use raftline::{Cause, Checks, Config, Consistency, Error, Groups};
 
 use crate::raftctl::{config_of, raftctl};
-use crate::support::{ANY_PORT, Calls as _, assert_contains, logger, until, within_limit};
-use sorts::{Cell, Launch, Node, PATIENCE, SORTS, Sort, Total, cell, is_fed};
+use crate::support::{ANY_PORT, Calls as _, Running, assert_contains, logger, within_limit};
+use sorts::{Launch, Node, PATIENCE, SORTS, Sort, Total, cell};
+use table::{
+    FORK, FORMER_HISTORY, HELD, ISOLATED, assert_cells, assert_serves, assert_state, await_refusal,
+    refusal,
+};
 
-const PAGE: &str = include_str!("../../../docs/not-serving.md");
-
-/// The cell of the page in this column, in the row that has this text.
-fn documented(row: &str, column: &str) -> &'static str {
-    let cells = |text: &str| {
-        let line = PAGE.lines().find(|line| line.starts_with('|') && line.contains(text));
-        line.unwrap().split('|').map(str::trim)
-    };
-    cells("| state |").zip(cells(row)).find(|(name, _)| *name == column).unwrap().1
+/// The addresses of these nodes, as raftctl takes them.
+fn addresses(nodes: &[&Running]) -> String {
+    let addrs: Vec<_> = nodes.iter().map(|node| node.addr.as_str()).collect();
+    addrs.join(",")
 }
 
-/// Compares the results of calls with a row, and returns the refusal of a read.
-#[track_caller]
-fn assert_row(sort: &str, row: &str, cause: Cause, has_peers: bool, cells: Vec<Cell>) -> Error {
-    let mut refusal = None;
-    for (handle, column, result) in cells {
-        let is_served = match documented(row, column) {
-            "yes" => true,
-            "forwards" => has_peers,
-            // A client finds the other members.
-            _ => has_peers && handle == "Client",
-        };
-        let call = format!("{sort}, {handle}, {column}: {result:?}");
-        match result {
-            Err(error @ Error::NotReady { cause: found, needs_operator: true, .. }) => {
-                assert!(!is_served && found == Some(cause), "{call}");
-                refusal = refusal.or((column == "read").then_some(error));
-            }
-            other => assert!(is_served && other.is_ok(), "{call}"),
-        }
-    }
-    refusal.unwrap()
-}
-
-/// Waits until only an operator can end the state, and checks all calls of the node.
-async fn assert_state(sort: &str, row: &str, cause: Cause, node: &Node) -> Error {
-    let mailbox = &node.running.mailbox;
-    await_refusal(mailbox, cause).await;
-    let status = mailbox.status().await.unwrap();
-    let health = status.health();
-    assert!(health.problems.iter().any(|problem| problem.cause == cause), "{sort}: {health}");
-    if cause != Cause::Isolated {
-        assert_eq!(mailbox.health().level, Level::Unavailable, "{sort}: {health}");
-    }
-    // A cluster that has never served has no changes.
-    if cause != Cause::AwaitsRestore {
-        assert_eq!(is_fed(mailbox).await, documented(row, "feed") == "yes", "{sort}: the feed");
-    }
-    assert_row(sort, row, cause, status.members.len() > 1, (node.call_all)().await)
-}
-
-async fn await_refusal(mailbox: &Mailbox, wanted: Cause) {
-    let is_final = |ready| matches!(ready, Err(Error::NotReady { cause, needs_operator: true, .. }) if cause == Some(wanted));
-    until(|| is_final(mailbox.ready())).await;
-}
-
-async fn assert_serves(sort: &str, node: &Node) {
-    until(|| node.running.ready().is_ok()).await;
-    for (handle, column, result) in (node.call_all)().await {
-        assert!(result.is_ok(), "{sort}, {handle}, {column}: {result:?}");
-    }
-    assert!(is_fed(&node.running).await, "{sort}: the feed");
-}
-
-/// Runs the command with this word that an error prints, with the addresses of all nodes.
-async fn follow(root: &Path, error: &Error, word: &str, nodes: &[&Node]) -> serde_json::Value {
-    let text = error.to_string();
+/// Runs the command with this word that an error or a report prints, with the addresses of all nodes.
+async fn follow(
+    root: &Path,
+    advice: &dyn Display,
+    word: &str,
+    nodes: &[&Running],
+) -> serde_json::Value {
+    let text = advice.to_string();
     let mut commands = text.split('`').filter_map(|part| part.strip_prefix("raftctl "));
     let command = commands.find(|command| command.contains(word));
     let command = command.unwrap_or_else(|| panic!("no command with {word}: {text}"));
-    let at: Vec<_> = nodes.iter().map(|node| node.running.addr.as_str()).collect();
-    raftctl(root, &at.join(","), &format!("{} --yes", command.trim_end_matches(" --yes")), 0).await
+    let line = format!("{} --yes", command.trim_end_matches(" --yes"));
+    raftctl(root, &addresses(nodes), &line, 0).await
 }
 
 fn launch(root: &Path, id: u64, peers: &[&Node]) -> Launch {
@@ -98,6 +55,8 @@ fn launch(root: &Path, id: u64, peers: &[&Node]) -> Launch {
         database: root.join(format!("{id}/database")),
         doubles: false,
         archive: None,
+        checks: Checks::default(),
+        stall: None,
     }
 }
 
@@ -111,34 +70,73 @@ async fn trio(root: &Path, start: Sort) -> [Node; 3] {
     [first, second, third]
 }
 
-async fn for_each_sort(test: impl AsyncFn(&'static str, Sort, &Path)) {
+/// Lets a node add 5, and stops it. Returns the next start of its program, which replays that command.
+async fn stop_before_replay(root: &Path, start: Sort, node: Node, peers: &[&Node]) -> Launch {
+    let id = node.running.id;
+    let listen = node.running.stop().await;
+
+    // A database replays only the commits that it has lost, so it gets an earlier copy back.
+    let again = Launch { listen, ..launch(root, id, peers) };
+    let earlier = root.join("earlier");
+    if again.database.exists() {
+        copy_directory(&again.database, &earlier);
+    }
+
+    let node = start(again);
+    node.add(5).await;
+    node.running.read_index().await.unwrap();
+    let listen = node.running.stop().await;
+    Launch { listen, database: earlier, ..launch(root, id, peers) }
+}
+
+/// The same start with the next version of the program.
+fn upgraded(mut launch: Launch) -> Launch {
+    launch.config.program_version += 1;
+    launch
+}
+
+async fn for_each(sorts: &[(&'static str, Sort)], test: impl AsyncFn(&'static str, Sort, &Path)) {
     let run = async |(sort, start)| test(sort, start, tempfile::tempdir().unwrap().path()).await;
-    join_all(SORTS.map(run)).await;
+    join_all(sorts.iter().copied().map(run)).await;
+}
+
+async fn for_each_sort(test: impl AsyncFn(&'static str, Sort, &Path)) {
+    for_each(&SORTS, test).await;
+}
+
+async fn for_each_database(test: impl AsyncFn(&'static str, Sort, &Path)) {
+    for_each(&SORTS[1..], test).await;
 }
 
 #[real(processes, multi_thread)]
 async fn r92_a_held_node_follows_its_row_and_accepts_through_any_address() {
     for_each_sort(async |sort, start, root| {
         let [first, second, third] = trio(root, start).await;
-        // A database replays only the commits that it has lost, so it gets an earlier copy back.
-        let listen = third.running.stop().await;
-        if root.join("3/database").exists() {
-            copy_directory(&root.join("3/database"), &root.join("earlier"));
-        }
-        let third = start(Launch { listen, ..launch(root, 3, &[&first]) });
-        third.add(5).await;
-        third.running.read_index().await.unwrap();
-        let listen = third.running.stop().await;
+        let next = stop_before_replay(root, start, third, &[&first]).await;
+        let third = start(Launch { doubles: true, ..upgraded(next) });
+        let error = refusal(assert_state(sort, &[HELD], &third.handles).await, "read");
+        assert_serves(sort, &second.handles).await;
 
-        let mut next = launch(root, 3, &[&first]);
-        next.config.program_version = 2;
-        let third = start(Launch { listen, doubles: true, database: root.join("earlier"), ..next });
-        let error = assert_state(sort, "The node is held", Cause::Held, &third).await;
-        assert_serves(sort, &second).await;
-
-        let said = follow(root, &error, "accept-replay", &[&first, &second, &third]).await;
+        let all = [&first.running, &second.running, &third.running];
+        let said = follow(root, &error, "accept-replay", &all).await;
         assert_eq!(said["accepted"], serde_json::json!([3]), "{sort}");
         third.running.until(|status| !status.health.contains("[held")).await;
+    })
+    .await;
+}
+
+#[real(processes, multi_thread)]
+async fn r92_a_held_leader_refuses_writes_and_serves_once_its_replay_is_accepted() {
+    for_each_sort(async |sort, start, root| {
+        let node = start(launch(root, 1, &[]));
+        node.add(0).await;
+        let next = stop_before_replay(root, start, node, &[]).await;
+        let node = start(Launch { doubles: true, ..upgraded(next) });
+        let error = refusal(assert_state(sort, &[HELD], &node.handles).await, "write");
+
+        follow(root, &error, "accept-replay", &[&node.running]).await;
+        assert_serves(sort, &node.handles).await;
+        assert_eq!(node.add(0).await, 10, "{sort}");
     })
     .await;
 }
@@ -151,11 +149,11 @@ async fn r92_an_isolated_replica_follows_its_row_until_its_resync() {
         (third.spoil)();
         first.add(5).await;
         first.running.compare().await.unwrap();
-        let error = assert_state(sort, "The replica is isolated", Cause::Isolated, &third).await;
-        assert_serves(sort, &second).await;
+        let error = refusal(assert_state(sort, &[ISOLATED], &third.handles).await, "read");
+        assert_serves(sort, &second.handles).await;
 
-        follow(root, &error, "resync", &[&first, &second, &third]).await;
-        assert_serves(sort, &third).await;
+        follow(root, &error, "resync", &[&first.running, &second.running, &third.running]).await;
+        assert_serves(sort, &third.handles).await;
         assert_eq!(third.add(0).await, 5, "{sort}");
     })
     .await;
@@ -186,16 +184,16 @@ async fn r92_a_fork_follows_its_row_until_it_restarts_without_its_directory() {
         hasty.config = Config { peers: addrs.clone(), bootstrap_expect: Some(1), ..hasty.config };
         let fork = start(Launch { listen: addrs[2].clone(), ..hasty });
         fork.add(5).await;
-        assert_serves(sort, &fork).await;
+        assert_serves(sort, &fork.handles).await;
         let others = [1, 2].map(|id| again(id, ""));
-        let error = assert_state(sort, "The node is a fork", Cause::MemberElsewhere, &fork).await;
-        assert_serves(sort, &others[1]).await;
+        let error = refusal(assert_state(sort, &[FORK], &fork.handles).await, "read");
+        assert_serves(sort, &others[1].handles).await;
 
         assert_contains(&error, &["restart this node", "move its data directory"]);
         fork.running.stop().await;
         let third = again(3, "third disk");
         assert_eq!(third.add(0).await, 0, "{sort}");
-        assert_serves(sort, &third).await;
+        assert_serves(sort, &third.handles).await;
     })
     .await;
 }
@@ -214,9 +212,9 @@ async fn r92_a_new_cluster_beside_a_former_history_follows_its_row_until_the_res
         lost.running.stop().await;
 
         let node = on("new");
-        let error = assert_state(sort, "has a former history", Cause::AwaitsRestore, &node).await;
-        follow(root, &error, "--foreign", &[&node]).await;
-        assert_serves(sort, &node).await;
+        let error = refusal(assert_state(sort, &[FORMER_HISTORY], &node.handles).await, "read");
+        follow(root, &error, "--foreign", &[&node.running]).await;
+        assert_serves(sort, &node.handles).await;
         assert_eq!(node.add(0).await, 5, "{sort}");
     })
     .await;
@@ -229,31 +227,34 @@ async fn r92_a_held_group_follows_its_row() {
     let mut node = Groups::new(ANY_PORT, logger(), config(1)).unwrap();
     let kind = node.typed("total", |_| Total::<1>::default());
     let addr = node.listen_addr().unwrap().to_owned();
-    let fill = async {
-        let group = kind.open("a").await?;
-        group.propose(5).await?;
-        // A reply can reach its caller before the node has its digest.
-        group.query(()).await
-    };
-    node.start_with(1, [""; 0], fill).await.unwrap();
+    node.start_with(1, [""; 0], async { kind.open("a").await?.propose(5).await }).await.unwrap();
 
-    // A new address would be announced during the calls, and could leave one of them in doubt.
     let mut node = Groups::new(addr.as_str(), logger(), config(2)).unwrap();
     let kind = node.typed("total", |_| Total::<2>::default());
     let program = async {
         let group = kind.open("a").await?;
         group.query(()).await.unwrap_err();
-        await_refusal(&group.mailbox()?, Cause::Held).await;
+        await_refusal(&group.mailbox()?, HELD).await;
         let brief = group.with_timeout(PATIENCE);
         let stale = brief.query_with((), Consistency::Stale);
-        let (write, read, stale) = tokio::join!(brief.propose(0), brief.query(()), stale);
+        // A write is tried until its deadline, which may come while an attempt is on its way.
+        let write = async {
+            loop {
+                match brief.propose(0).await {
+                    Err(Error::Unknown { .. }) => {}
+                    decided => return decided,
+                }
+            }
+        };
+        let (write, read, stale) = tokio::join!(within_limit(write), brief.query(()), stale);
         let cells = vec![
             cell("Group", "write", write),
             cell("Group", "read", read),
-            cell("Group", "read", stale),
+            cell("Group", "stale", stale),
             cell("Group", "`peek`", brief.local().and_then(|local| local.peek(|_| ()))),
         ];
-        let error = assert_row("typed", "The node is held", Cause::Held, false, cells);
+        assert_cells(HELD, &cells);
+        let error = refusal(cells, "read");
         assert_contains(&error, &["`raftctl accept-replay --yes`"]);
         raftctl(dir.path(), &addr, "accept-replay --yes", 0).await;
         group.query(()).await

@@ -1,18 +1,19 @@
 //! One counter as each sort of state, and every kind of call through each of its handles.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::mpsc::Receiver;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, LocalBoxFuture};
 use raftline::archive::Archive;
 use raftline::redb::{self, AnyTable, ReadableTable as _, TableDefinition};
 use raftline::typed::{Codec as _, Machine, MessagePack};
 use raftline::{
-    Client, Config, Consistency, Context, Error, Mailbox, Queries, Raft, Result, ServeOptions,
-    StateMachine, sqlite,
+    Checks, Client, Config, Consistency, Context, Error, Mailbox, Queries, Raft, Result,
+    ServeOptions, StateMachine, sqlite,
 };
 use serde::{Deserialize, Serialize};
 
@@ -24,6 +25,13 @@ pub(super) const PATIENCE: Duration = Duration::from_millis(1_500);
 /// Adds `FACTOR` times each command.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct Total<const FACTOR: u32>(AtomicU32);
+
+impl<const FACTOR: u32> Total<FACTOR> {
+    /// Changes the state without a command.
+    pub(super) fn spoil(&self) {
+        self.0.fetch_add(1, Ordering::Relaxed);
+    }
+}
 
 impl<const FACTOR: u32> StateMachine for Total<FACTOR> {
     type Command = u32;
@@ -46,19 +54,28 @@ impl<const FACTOR: u32> Queries for Total<FACTOR> {
 
 /// The same in a database, with this factor.
 #[derive(Clone)]
-struct Rows(Arc<AtomicU32>);
+struct Rows {
+    factor: Arc<AtomicU32>,
+    stall: Option<Arc<Mutex<Receiver<()>>>>,
+}
 
 impl Rows {
-    fn new(doubles: bool) -> Self {
-        Self(Arc::new(AtomicU32::new(1 + u32::from(doubles))))
+    fn new(launch: &mut Launch) -> Self {
+        let factor = Arc::new(AtomicU32::new(1 + u32::from(launch.doubles)));
+        let stall = launch.stall.take().map(|stall| Arc::new(Mutex::new(stall)));
+        Self { factor, stall }
     }
 
+    /// Every command asks for it, so this is also where commands stall.
     fn factor(&self) -> u32 {
-        self.0.load(Ordering::Relaxed)
+        if let Some(stall) = &self.stall {
+            _ = stall.lock().unwrap().recv();
+        }
+        self.factor.load(Ordering::Relaxed)
     }
 
     fn spoil(&self) {
-        self.0.store(2, Ordering::Relaxed);
+        self.factor.store(2, Ordering::Relaxed);
     }
 }
 
@@ -116,18 +133,38 @@ pub(super) struct Launch {
     /// Whether the program doubles each command.
     pub(super) doubles: bool,
     pub(super) archive: Option<Archive>,
+    pub(super) checks: Checks,
+    /// A database applies no command until the sender is dropped.
+    pub(super) stall: Option<Receiver<()>>,
 }
 
-/// A handle, a column of the table, and the result of that call.
+/// A handle, a column of the table or `stale` for a stale read, and the result of that call.
 pub(super) type Cell = (&'static str, &'static str, Result<()>);
+
+/// The ways to call one replica.
+pub(super) struct Handles {
+    pub(super) replica: Mailbox,
+    /// Answers for readiness and health: the replica, or its node of many groups.
+    pub(super) probed: Mailbox,
+    /// Makes every call that has a result.
+    pub(super) call_all: Box<dyn Fn() -> LocalBoxFuture<'static, Vec<Cell>>>,
+}
+
+impl Handles {
+    pub(super) fn new(
+        replica: Mailbox,
+        call_all: Box<dyn Fn() -> LocalBoxFuture<'static, Vec<Cell>>>,
+    ) -> Self {
+        Self { probed: replica.clone(), replica, call_all }
+    }
+}
 
 pub(super) struct Node {
     pub(super) running: Running,
     add: Box<dyn Fn(u32) -> BoxFuture<'static, Result<u32>>>,
     /// Makes this replica give other replies than the others from now on.
     pub(super) spoil: Box<dyn Fn()>,
-    /// Makes every call that has a result.
-    pub(super) call_all: Box<dyn Fn() -> BoxFuture<'static, Vec<Cell>>>,
+    pub(super) handles: Handles,
 }
 
 impl Node {
@@ -153,7 +190,7 @@ pub(super) async fn is_fed(mailbox: &Mailbox) -> bool {
 }
 
 /// The calls that need no types.
-async fn call_mailbox(mailbox: &Mailbox) -> Vec<Cell> {
+pub(super) async fn call_mailbox(mailbox: &Mailbox) -> Vec<Cell> {
     let query = || MessagePack::encode(&()).unwrap();
     let (write, read, stale, index, backup) = tokio::join!(
         mailbox.propose(MessagePack::encode(&0).unwrap()),
@@ -170,21 +207,20 @@ async fn call_mailbox(mailbox: &Mailbox) -> Vec<Cell> {
     vec![
         cell("Mailbox", "write", write),
         cell("Mailbox", "read", reached(read.map(drop))),
-        cell("Mailbox", "read", reached(stale.map(drop))),
+        cell("Mailbox", "stale", reached(stale.map(drop))),
         cell("Mailbox", "read", index),
         cell("Mailbox", "backup", backup),
-        cell("Mailbox", "ready", mailbox.ready()),
     ]
 }
 
 /// Starts a node. `$open` makes its Store in a directory, and `$reader` gets the source of handles.
 macro_rules! start {
     ($launch:ident, $state:ty, $open:expr, $reader:ident, |$handle:ident| $peek:expr, $spoil:expr) => {{
-        let Launch { id, listen, peers, config, database, archive, .. } = $launch;
+        let Launch { id, listen, peers, config, database, archive, checks, .. } = $launch;
         let open = $open;
         let store = open(&database).unwrap();
         let reader = store.$reader();
-        let mut raft = Raft::new(listen, store, logger(), config).unwrap();
+        let mut raft = Raft::new(listen, store, logger(), config).unwrap().with_checks(checks);
         if let Some(archive) = archive {
             raft = raft.with_archive(archive, open);
         }
@@ -204,7 +240,7 @@ macro_rules! start {
             let handle = patient.clone();
             Box::pin(async move { handle.propose(amount).await })
         };
-        let call_all = move || -> BoxFuture<'static, _> {
+        let call_all = move || -> LocalBoxFuture<'static, _> {
             let ($handle, client) = (handle.clone(), client.clone());
             Box::pin(async move {
                 let (mut cells, write, read, stale, peek, remote) = tokio::join!(
@@ -221,24 +257,25 @@ macro_rules! start {
                 cells.extend([
                     cell("Handle", "write", write),
                     cell("Handle", "read", read),
-                    cell("Handle", "read", stale),
+                    cell("Handle", "stale", stale),
                     cell("Handle", "`peek`", peek),
                     cell("Client", "write", remote.0),
                     cell("Client", "read", remote.1),
-                    cell("Client", "read", remote.2),
+                    cell("Client", "stale", remote.2),
                 ]);
                 cells
             })
         };
         let running = raft.spawn_start(id, &peers);
-        Node { running, add: Box::new(add), spoil: Box::new(spoil), call_all: Box::new(call_all) }
+        let handles = Handles::new(running.mailbox.clone(), Box::new(call_all));
+        Node { running, add: Box::new(add), spoil: Box::new(spoil), handles }
     }};
 }
 
 fn in_memory<const FACTOR: u32>(launch: Launch) -> Node {
     let open = |_: &Path| -> Result<_> { Ok(Machine::<Total<FACTOR>>::new(Total::default())) };
     start!(launch, Total<FACTOR>, open, clone, |handle| handle.peek(|_| ()), {
-        handle.peek(|total| total.0.fetch_add(1, Ordering::Relaxed)).unwrap()
+        handle.peek(Total::spoil).unwrap()
     })
 }
 
@@ -246,8 +283,8 @@ fn typed(launch: Launch) -> Node {
     if launch.doubles { in_memory::<2>(launch) } else { in_memory::<1>(launch) }
 }
 
-fn in_sqlite(launch: Launch) -> Node {
-    let rows = Rows::new(launch.doubles);
+fn in_sqlite(mut launch: Launch) -> Node {
+    let rows = Rows::new(&mut launch);
     let live = rows.clone();
     let open = move |dir: &Path| sqlite::open(dir, rows.clone());
     start!(
@@ -260,8 +297,8 @@ fn in_sqlite(launch: Launch) -> Node {
     )
 }
 
-fn in_redb(launch: Launch) -> Node {
-    let rows = Rows::new(launch.doubles);
+fn in_redb(mut launch: Launch) -> Node {
+    let rows = Rows::new(&mut launch);
     let live = rows.clone();
     let open = move |dir: &Path| redb::open(dir, rows.clone());
     start!(

@@ -202,7 +202,7 @@ async fn r22_a_command_names_the_rise_that_it_waits_for() {
 }
 
 /// A Store that never finishes its replay.
-struct Stuck;
+pub(crate) struct Stuck;
 
 #[raftline::async_trait]
 impl raftline::Store for Stuck {

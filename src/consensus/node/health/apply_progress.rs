@@ -65,6 +65,21 @@ impl ApplyProgress {
         self.moved_at = core.tick;
     }
 
+    /// Ends the replay before the next tick, so that a node which serves calls is ready.
+    #[inline]
+    pub(in crate::consensus::node) fn on_applied(&mut self, core: &mut Core) {
+        let raft = &core.raw.raft;
+        if self.replayed || raft.leader_id == 0 || core.store.applied < core.commit() {
+            return;
+        }
+        self.replayed = raft.commit_to_current_term();
+        core.status_changed |= self.replayed;
+        if self.replayed && self.state == StoreState::Replaying {
+            self.state = StoreState::Current;
+            self.since = core.tick;
+        }
+    }
+
     pub(in crate::consensus::node) fn tick(&mut self, core: &mut Core) {
         let tick = core.tick;
         let commit = core.commit();
