@@ -33,8 +33,8 @@ pub struct Hello {
     /// the newest protocol version that the sender speaks; 0: 1
     #[prost(uint32, tag = "10")]
     pub newest: u32,
-    /// For several raft groups in one process: the one that is meant. This release has one, and refuses
-    /// every other number than 0.
+    /// Reserved for the raft group that is meant. A node refuses every other number than 0, because
+    /// hosted groups share the connection of group 0.
     #[prost(uint64, tag = "11")]
     pub group: u64,
 }

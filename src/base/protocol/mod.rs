@@ -146,6 +146,10 @@ pub(crate) const WAKE_REPORTS: u32 = 9;
 /// (R14). It is compared with the version of the cluster.
 pub(crate) const RESUMABLE_LISTS: u32 = 9;
 
+/// The first protocol version in which a hosted group stores the term of its restore (R81). An older
+/// member would refuse all new cursors of that group. It is compared with the version of the group.
+pub(crate) const DATED_RESTORES: u32 = 9;
+
 /// The first protocol version in which the key of a client has a hash of its name (R39). It is
 /// compared with the version of the cluster.
 #[cfg(feature = "client")]

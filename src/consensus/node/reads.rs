@@ -227,9 +227,9 @@ impl Reads {
     }
 
     /// Refuses the reads that a full disk keeps waiting, so that they name the cause (R19). Call it
-    /// on each tick, after [`Reads::retry_late`]. `snapshot_failure` is why the leader cannot
+    /// on each tick, after [`Reads::retry_late`]. `lacks_snapshot`: the leader cannot
     /// write a snapshot.
-    pub(super) fn refuse_for_full_disks(&mut self, core: &Core, snapshot_failure: Option<&str>) {
+    pub(super) fn refuse_for_full_disks(&mut self, core: &Core, lacks_snapshot: bool) {
         let disk = &core.disk;
         let own_disk = || full_disk(core.identity.node_id);
         let is_stuck = |after: Option<Index>| after == Some(core.last_index()) && !core.is_leader();
@@ -241,12 +241,12 @@ impl Reads {
         if is_stuck(disk.snapshot_dropped_after) {
             self.refuse_until_snapshot(core, own_disk);
         }
-        if let Some(failure) = snapshot_failure {
+        // The reason may quote the program, and this refusal reaches routes without a login.
+        if lacks_snapshot {
             self.refuse_until_snapshot(core, || {
-                format!(
-                    "this node needs a snapshot, which the leader cannot write to its disk \
-                     ({failure}); ask another node"
-                )
+                "this node needs a snapshot, which the leader cannot write to its disk; ask another \
+                 node. `raftctl status` shows the reason"
+                    .to_owned()
             });
         }
         // A Store that waits for space refuses only the reads that reach its queue (R58).

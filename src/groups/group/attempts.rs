@@ -94,13 +94,13 @@ impl Attempts<'_> {
     }
 
     /// Takes the error of an attempt. Returns `Ok` if the call goes on with another group. A timeout
-    /// becomes the state for which the local replica makes calls wait, if there is one.
+    /// becomes the state for which the local replica makes all calls wait, if there is one.
     pub(super) async fn recover(&mut self, error: Error) -> Result<()> {
         match error {
             Error::NoSuchGroup { .. } => return Box::pin(self.look_again()).await,
             Error::Timeout => {
                 let local = self.target.hosted();
-                let state = local.and_then(|it| it.replica.find(Call::Write, Verdict::Waits));
+                let state = local.and_then(|it| it.replica.find(Call::Read, Verdict::Waits));
                 return Err(state.map_or(error, Error::from));
             }
             _ if error.outcome() == Outcome::Applied => self.confirm(),

@@ -158,7 +158,11 @@ async fn start_now(life: &Life, recovery: RaftId, took_backup: &mut bool) -> Res
     let first = life.about.first;
     let counts = tally.counts.clone();
     let placed = Placed { id, first, initial, replica, service, admin, files, counts };
-    shared.hub.start(&life.place.attached, placed, Start { store, boot, storage, origin })
+    let start = Start { store, boot, storage, origin };
+    let running = shared.hub.start(&life.place.attached, placed, start)?;
+    // The catalogue may have changed before it could reach this replica.
+    shared.date_feed(id.group, &running.replica.feed);
+    Ok(running)
 }
 
 /// The snapshot of a new Store, if this replica may have to put it into the first entry (R85).

@@ -30,6 +30,8 @@ const BURST_TIMEOUTS: u64 = 3;
 const SETTLE_TIMEOUTS: u64 = 40;
 /// For how many further election timeouts the term is watched.
 const STEADY_TIMEOUTS: u64 = 40;
+/// The terms of three more attempts to hand over by weight. Each takes up to three.
+const TERMS_OF_ATTEMPTS: Term = 9;
 /// Within how many election timeouts a leader that is not sound must be replaced, once it has lost
 /// its term. Also the longest time without a successful write, once elections have ended.
 const GAP_TIMEOUTS: u64 = 20;
@@ -99,12 +101,11 @@ impl World {
             && matches!(self.defect_of(majority), Some(Defect::Bandwidth(_)));
         let mut elections_end = if is_only_narrow { self.now() } else { deadline };
         // Leaders try a heavier voter again, ever more rarely, even if its disk makes it lose.
-        let others = self.ids(|machine| !majority.contains(&machine.id));
-        if self.plan.get(Knob::Weights) > 0
-            && matches!(self.defect_of(&others), Some(Defect::SlowSync(_)))
-        {
-            elections_end = end;
-        }
+        let lightest = majority.iter().map(|id| self.weight_of(*id)).min();
+        let heavier =
+            self.ids(|m| !majority.contains(&m.id) && Some(self.weight_of(m.id)) > lightest);
+        let is_tried_again = matches!(self.defect_of(&heavier), Some(Defect::SlowSync(_)));
+        let mut spare_terms = if is_tried_again { TERMS_OF_ATTEMPTS } else { 0 };
         let mut term = first_term;
         let mut may_be_replaced = true;
         let mut write_due = deadline;
@@ -133,10 +134,12 @@ impl World {
             assert!(now < write_due, "I17: the sound majority {majority:?} takes no write: {self}");
 
             let before = std::mem::replace(&mut term, self.term_of(majority));
+            let late_terms = if now <= elections_end { 0 } else { term.abs_diff(before) };
             assert!(
-                term == before || now <= elections_end,
+                late_terms <= spare_terms,
                 "I17: the sound majority {majority:?} keeps holding elections: {self}"
             );
+            spare_terms -= late_terms;
             // A leader that is not sound may serve for a long time, and then be replaced once.
             let is_led_by_faulty = self.leader().is_some_and(|id| !majority.contains(&id));
             had_faulty_leader |= is_led_by_faulty;

@@ -97,8 +97,13 @@ impl World {
     fn bootstrap_metadata(&self, id: NodeId) -> bytes::Bytes {
         match self.plan.get(Knob::Weights) {
             0 => bytes::Bytes::new(),
-            _ => format!("{}{}", Member::WEIGHT, id % 3).into(),
+            _ => format!("{}{}", Member::WEIGHT, self.weight_of(id)).into(),
         }
+    }
+
+    /// The leader weight with which a founding member begins.
+    pub(super) fn weight_of(&self, id: NodeId) -> u64 {
+        if self.plan.get(Knob::Weights) == 0 { 0 } else { id % 3 }
     }
 
     fn draw_tick(&mut self) -> Time {

@@ -10,6 +10,7 @@
 //! membership change, after which the files that were sent can no longer be named, and are deleted.
 
 use crate::base::pb;
+use crate::base::protocol::DATED_RESTORES;
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
 use crate::consensus::node::effect::{Effect, Job};
@@ -41,7 +42,9 @@ pub(in crate::consensus::node) fn apply(core: &mut Core, index: Index, backup: B
         core.status_changed = true;
         // The backup may be of another cluster, whose cursors have the indices that follow (R81).
         if let Ok(term) = core.raw.raft.raft_log.term(index) {
-            core.sessions.current.recovered_in = term;
+            if !core.hosting.is_hosted() || core.protocol() >= DATED_RESTORES {
+                core.sessions.current.recovered_in = term;
+            }
             core.report_recovery(term);
         }
         core.sessions.on_replacement(index);

@@ -96,7 +96,7 @@ fn r19_reads_name_the_end_at_which_a_snapshot_does_not_fit() {
     assert!(c.core(1).compacted() > end);
     c.start(3).unwrap();
     c.tick_all(10);
-    assert_read_at_3_fails(&mut c, "the leader cannot write to its disk (injected failure)");
+    assert_read_at_3_fails(&mut c, "the leader cannot write to its disk; ask another node");
     c.event(3, Event::Snapshot(SnapshotEvent::LacksSpace));
     assert_read_at_3_fails(&mut c, "the disk of node 3 is full");
     c.at(1).store.captures_fail = false;
