@@ -140,7 +140,8 @@ impl<M: Queryable> Group<M> {
         self.target.shared.root.is_rolling_out()
     }
 
-    /// Replicates many commands in order: see [`Handle::propose_many`].
+    /// Replicates many commands in order: see [`Handle::propose_many`]. As in [`Group::propose`], a
+    /// failover can end in `ReplyLost` on a node without a replica.
     pub async fn propose_many(
         &self,
         commands: impl IntoIterator<Item = M::Command>,

@@ -39,6 +39,8 @@ impl ReplicaHandle {
             let node = view.membership.as_ref().and_then(|m| m.by_raft(*to)).map(|m| m.node_id);
             let member = status.members.iter_mut().rfind(|member| Some(member.id) == node);
             let lacks = |state| matches!(state, Some(Replication::Probe | Replication::Snapshot));
+            // An attempt can fail after the member has got the file, and a sleeping leader then probes.
+            let member = member.filter(|member| member.matched < Some(status.commit));
             let Some(member) = member.filter(|member| lacks(member.replication)) else {
                 return false;
             };
