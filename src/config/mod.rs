@@ -366,6 +366,7 @@ impl Config {
     }
 
     /// The program version that this node offers to a cluster that has reached `agreed`.
+    #[cfg(any(feature = "groups", feature = "sqlite"))]
     pub(crate) fn offered_version(&self, agreed: u32) -> u32 {
         self.program_version.min(self.max_program_version.map_or(u32::MAX, |cap| cap.max(agreed)))
     }
