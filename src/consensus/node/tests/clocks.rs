@@ -82,9 +82,15 @@ fn r29_reports_that_have_waited_through_a_stall_backdate_no_command() {
     c.drive(1);
     assert_eq!(c.core(1).last_index(), last, "the command waits");
 
-    c.tick_all(2);
+    // It needs a round trip and no tick, and so does a command after a second stall.
+    c.stabilize();
     assert!(matches!(c.answers()[..], [(_, Ok(_))]));
     assert_eq!(c.core(1).sessions.current.time(), NOW + 6000);
+    set_clocks(&mut c, &[NOW + 12_000; 3]);
+    c.persist(1, "b");
+    c.drive(1);
+    c.stabilize();
+    assert_eq!(c.core(1).sessions.current.time(), NOW + 12_000);
 }
 
 #[test]

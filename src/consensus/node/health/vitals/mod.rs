@@ -54,6 +54,8 @@ pub(in crate::consensus::node) struct Vitals {
     pub(in crate::consensus::node) has_caught_up: bool,
     /// The tick and the receiver of this node's last report.
     sent: (u64, RaftId),
+    /// The clock in that report.
+    sent_clock: u64,
     /// The clock problems that the leader, possibly this node, has found.
     findings: Findings,
     /// The health level in the last heartbeat, and the term of that heartbeat.
@@ -157,13 +159,15 @@ impl Vitals {
         let responds = matches!(kind, T::MsgHeartbeatResponse | T::MsgAppendResponse);
         // Only periodic heartbeats lack a context. Those of ReadIndex rounds have one.
         let is_periodic = kind == T::MsgHeartbeatResponse && message.inner.context.is_empty();
-        let is_due =
-            kind == T::MsgRequestVoteResponse || is_periodic || (responds && self.sent != sent);
+        // After a stall, the leader's commands wait for a newer clock, which must not wait for a tick.
+        let is_old = self.sent != sent || core.clock.abs_diff(self.sent_clock) > clocks::SLACK;
+        let is_due = kind == T::MsgRequestVoteResponse || is_periodic || (responds && is_old);
         if !is_due {
             return None;
         }
 
         self.sent = sent;
+        self.sent_clock = core.clock;
         let cut_off = core.peers.iter().filter(|(_, peer)| peer.is_cut_off).map(|(id, _)| id);
         Some(Report {
             clock: core.clock,

@@ -49,7 +49,7 @@ impl ClockCheck {
         self.is_ahead
     }
 
-    /// Begins or repeats the roll call, if a command waits for it.
+    /// Begins or repeats the roll call, if a command waits for it, and otherwise ends it.
     #[inline]
     pub(in crate::consensus::node) fn ask(&mut self, core: &mut Core, reads: &mut Reads) {
         if self.is_awaited && core.is_leader() {
@@ -57,10 +57,12 @@ impl ClockCheck {
                 self.began = core.clock;
             }
             self.roll_call.send(core, reads);
+        } else {
+            self.roll_call = RollCall::default();
         }
     }
 
-    /// Call it before the engine's tick. A member reports only with its first response in a tick,
+    /// Call it before the engine's tick. A member usually reports only with its first response in a tick,
     /// so the roll call must precede the periodic heartbeat.
     pub(in crate::consensus::node) fn tick(&mut self, core: &mut Core, reads: &mut Reads) {
         let agrees = |time: u64| time.saturating_add(SLACK) >= core.clock;

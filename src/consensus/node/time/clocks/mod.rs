@@ -30,7 +30,7 @@ use crate::types::RaftId;
 
 /// How far a command's timestamp may be ahead of the time that a quorum's clocks have reached, in
 /// milliseconds. It allows for the age of their reports. Within it, the leader uses its own clock.
-const SLACK: u64 = 250;
+pub(in crate::consensus::node) const SLACK: u64 = 250;
 
 /// A clock or an agreed time that is off by more than this raises an alarm, in milliseconds.
 const MAX_SKEW: u64 = 5000;
