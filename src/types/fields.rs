@@ -6,6 +6,7 @@
 //! Keys, lengths and numbers are *varints*: 7 bits in each byte, lowest first, with 0x80 set in all
 //! bytes but the last. So field 2 with the value 300 is `10 ac 02`.
 
+use bytes::Bytes;
 use prost::encoding::encoded_len_varint;
 
 // The wire types of protobuf.
@@ -31,10 +32,22 @@ pub(crate) trait Sink: Sized {
     #[inline]
     fn bytes(&mut self, field: u64, bytes: &[u8]) {
         if !bytes.is_empty() {
-            self.varint(field << 3 | BYTES);
-            self.varint(bytes.len() as u64);
+            self.begin(field, bytes.len());
             self.raw(bytes);
         }
+    }
+
+    /// As [`Sink::bytes`], for bytes that a sink may keep instead of copying them.
+    #[inline]
+    fn shared(&mut self, field: u64, bytes: &Bytes) {
+        self.bytes(field, bytes);
+    }
+
+    /// Writes the key and the length of a field of bytes or of a nested message.
+    #[inline]
+    fn begin(&mut self, field: u64, length: usize) {
+        self.varint(field << 3 | BYTES);
+        self.varint(length as u64);
     }
 
     /// Writes a nested message.
@@ -93,8 +106,7 @@ impl Sink for Length {
 
     fn part(&mut self, field: u64, part: &impl Part) {
         let length = part.length();
-        self.varint(field << 3 | BYTES);
-        self.varint(length as u64);
+        self.begin(field, length);
         self.0 += length;
     }
 }

@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use super::context::ReadContext;
 use super::core::Core;
 use super::effect::{Effect, Job};
-use super::event::{Freshness, Read};
+use super::event::{Applied, Freshness, Read};
 use super::flow::lag::is_backlogged;
 use crate::base::zoo::{self, Bug};
 use crate::error::Error;
@@ -194,6 +194,7 @@ impl Reads {
     }
 
     /// Hands reads to the Store once all entries up to their read index are queued for it (R15).
+    /// A barrier is answered here if the Store has applied them all.
     pub(super) fn serve(&mut self, core: &mut Core) {
         if self.ready.is_empty() {
             return;
@@ -201,7 +202,17 @@ impl Reads {
         // The commit index would not do: a committed entry reaches the Store's queue only once it
         // is durable here, and the read would overtake that entry.
         let emitted = if zoo::has(Bug::ReadAtCommit) { core.commit() } else { core.store.emitted };
-        let reads = self.take_ready(emitted);
+        let mut reads = self.take_ready(emitted);
+        let store = &core.store;
+        let has_state =
+            store.applied > store.floor && store.installing.is_none() && !store.is_paused;
+        if store.is_read_by_callers && has_state && store.applied >= emitted {
+            let is_barrier =
+                |read: &mut Read| read.query.is_none() && read.freshness == Freshness::Linearizable;
+            for read in reads.extract_if(.., is_barrier) {
+                read.reply.send(Ok(Applied { index: store.applied, data: Vec::new() }));
+            }
+        }
         if !reads.is_empty() {
             core.queue_for_store(Effect::Store(Job::Query(reads)));
         }

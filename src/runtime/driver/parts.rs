@@ -63,6 +63,8 @@ pub(super) fn node(
 
     adapt(&mut node);
     node.set_frees_space(store.frees_space());
+    // The nodes of a group use barriers to learn whether a Store works.
+    node.set_read_by_callers(store.has_types() && !replica.is_hosted() && !replica.is_catalogue());
     if store.demands().needs_entropy {
         node.set_entropy(Entropy::from_system().map_err(Error::fatal)?);
     }

@@ -68,6 +68,13 @@ impl Style {
 impl<T: Serialize + ?Sized> Serialize for Narrow<&T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         self.style.note(|notes| notes.enter(type_name::<T>()));
+        // `collect_seq` gives the same bytes, but can take them only one by one.
+        if let Ok(bytes) = castaway::cast!(self.wrapped, &Vec<u8>)
+            && self.style.has(Style::PACKED)
+            && packed_length(type_name::<&u8>(), bytes.iter().size_hint()).is_some()
+        {
+            return serializer.serialize_bytes(bytes);
+        }
         self.wrapped.serialize(Narrow { wrapped: serializer, style: self.style })
     }
 }

@@ -86,6 +86,21 @@ pub trait Queryable: Replicated + Sized {
         query: Self::Query,
     ) -> impl Future<Output = Result<(Self::Answer, Index)>> + Send;
 
+    #[doc(hidden)]
+    #[cfg(feature = "client")]
+    const IS_IN_MEMORY: bool = false;
+
+    /// The same for a client, on this thread. None for a database, and while an apply waits.
+    #[doc(hidden)]
+    #[cfg(feature = "client")]
+    fn answer_here<C: Codec>(
+        _handle: &Handle<Self, C>,
+        _query: Self::Query,
+        _lend: impl FnOnce(std::sync::Arc<()>),
+    ) -> Option<Result<(Self::Answer, Index)>> {
+        None
+    }
+
     /// The same on a thread that may block, where it also encodes the answer. Needs a runtime.
     #[doc(hidden)]
     #[cfg(feature = "client")]
@@ -125,6 +140,19 @@ impl<M: Queries> Queryable for M {
         handle.await_apply().await?;
         let mailbox = &handle.mailbox;
         answer(handle, query, || mailbox.replica.loans.to_program(mailbox.timeout()))
+    }
+
+    #[cfg(feature = "client")]
+    const IS_IN_MEMORY: bool = true;
+
+    #[cfg(feature = "client")]
+    fn answer_here<C: Codec>(
+        handle: &Handle<Self, C>,
+        query: M::Query,
+        lend: impl FnOnce(std::sync::Arc<()>),
+    ) -> Option<Result<(M::Answer, Index)>> {
+        let lend = || lend(handle.mailbox.replica.loans.to_client());
+        (!handle.shared.state.readers.is_closed()).then(|| answer(handle, query, lend))
     }
 
     #[cfg(feature = "client")]

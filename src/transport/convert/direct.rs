@@ -63,7 +63,7 @@ impl Part for eraftpb::Entry {
         out.number(1, self.entry_type as u64);
         out.number(2, self.term);
         out.number(3, self.index);
-        out.bytes(4, &self.data);
+        out.shared(4, &self.data);
         out.bytes(5, &self.context);
     }
 
@@ -96,7 +96,7 @@ pub(crate) fn max_len(message: &Message) -> usize {
 }
 
 /// Appends a batch of these messages to `out`. None of them may have a snapshot.
-pub(crate) fn encode<'a>(messages: impl Iterator<Item = &'a Message>, out: &mut Vec<u8>) {
+pub(crate) fn encode<'a>(messages: impl Iterator<Item = &'a Message>, out: &mut impl Sink) {
     let mut health_data = Vec::new();
     messages.enumerate().for_each(|(position, message)| {
         out.part(2, message);
@@ -105,7 +105,7 @@ pub(crate) fn encode<'a>(messages: impl Iterator<Item = &'a Message>, out: &mut 
         }
     });
     if !health_data.is_empty() {
-        out.append(&mut health_data);
+        out.raw(&health_data);
     }
 }
 

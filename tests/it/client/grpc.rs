@@ -106,6 +106,23 @@ async fn r39_other_calls_are_answered_during_a_slow_query() {
     let answer = connect(&node.addr).await.query(slow).await.unwrap().into_inner().answer;
     assert_eq!(answer, [0x91, 1][..]);
     assert_eq!(node.list().await, [1, 2]);
+
+    // That also holds for the queries before and behind it in a batch, which share a job.
+    let (resume, resumed) = std::sync::mpsc::channel();
+    *SLOW.lock().unwrap() = Some(Box::new(move || resumed.recv().unwrap()));
+    let requests = [Query::All, Query::Slow, Query::All]
+        .map(|query| wire::QueryRequest { timeout_ms: 60_000, ..ask(&query) });
+    let requests =
+        requests.iter().flat_map(prost::Message::encode_length_delimited_to_vec).collect();
+    let batch = wire::QueryBatchRequest { requests, ..Default::default() };
+    let responses = connect(&node.addr).await.query_batch(batch).await.unwrap().into_inner();
+    let outcomes = responses.flat_map(|response| futures::stream::iter(response.unwrap().outcomes));
+    let mut positions = outcomes.map(|outcome| outcome.position);
+    let mut first: Vec<_> = within_limit(positions.by_ref().take(2).collect()).await;
+    first.sort_unstable();
+    assert_eq!(first, [0, 2]);
+    resume.send(()).unwrap();
+    assert_eq!(within_limit(positions.next()).await, Some(1));
 }
 
 #[real(sockets)]

@@ -15,13 +15,13 @@ use std::task::Poll;
 use futures::future::join_all;
 use futures::stream::{self, StreamExt};
 use prost::Message;
-use tokio::sync::OnceCell;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::time::sleep_until;
 use tonic::codegen::BoxStream;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Status};
 
+use super::query::Shared;
 use super::{Served, named};
 use crate::client::failure::Failure;
 use crate::client::serve::access::{ClientOperation, authorize, split};
@@ -30,7 +30,6 @@ use crate::client::serve::limits::responses::{PART, SMALL_RESPONSE, Unread};
 use crate::client::serve::metrics::Method;
 use crate::client::wire::{self, outcome, query_outcome};
 use crate::error::{Error, Result};
-use crate::types::Index;
 
 /// A batch with more calls is refused, because it would keep the thread from other clients.
 pub(super) const MAX_BATCH: usize = 256;
@@ -262,14 +261,21 @@ impl Batch<wire::QueryOutcome> {
         queries: Vec<Admitted<wire::QueryRequest>>,
         parts: &UnboundedSender<wire::QueryOutcome>,
     ) {
-        let barrier = OnceCell::new();
+        let shared = Shared::default();
         let calls: Vec<_> = (0..)
             .zip(queries)
-            .map(|(position, query)| Box::pin(self.answer_one(position, query, &barrier, parts)))
+            .map(|(position, query)| Box::pin(self.answer_one(position, query, &shared, parts)))
             .collect();
-        let mut running = self.call.peer.passes.begin(calls).await;
-        while let Some(ended) = running.next_outcomes().await {
-            self.respond(ended.into_iter().flatten().collect());
+        let answering = async {
+            let mut running = self.call.peer.passes.begin(calls).await;
+            while let Some(ended) = running.next_outcomes().await {
+                self.respond(ended.into_iter().flatten().collect());
+            }
+        };
+        tokio::select! {
+            biased;
+            () = answering => {}
+            never = shared.together.run(&self.served, &self.call) => match never {},
         }
     }
 
@@ -279,13 +285,13 @@ impl Batch<wire::QueryOutcome> {
         &self,
         position: u32,
         (request, mut call): Admitted<wire::QueryRequest>,
-        barrier: &OnceCell<Index>,
+        shared: &Shared,
         parts: &UnboundedSender<wire::QueryOutcome>,
     ) -> Option<wire::QueryOutcome> {
         self.authorize(&mut call, ClientOperation::Query, request.group.as_ref()).await;
         let result = match call {
             Ok(call) => {
-                let result = self.served.query(request, &call, Some(barrier)).await;
+                let result = self.served.query(request, &call, Some(shared)).await;
                 self.served.limits.metrics.ended(Method::Query, result.is_err());
                 result
             }

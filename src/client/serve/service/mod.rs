@@ -12,6 +12,7 @@
 
 mod batch;
 mod query;
+mod together;
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;

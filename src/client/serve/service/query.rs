@@ -2,7 +2,7 @@
 //!
 //! A query for one of many groups is passed to that group. For the node's only state, it first
 //! waits until the state is recent enough, then for one of the permits for the queries of clients,
-//! and then runs.
+//! and then runs. The queries of a batch first try to share one job (`together`).
 
 use std::panic::AssertUnwindSafe;
 
@@ -10,6 +10,7 @@ use futures::FutureExt;
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, timeout_at};
 
+use super::together::Together;
 use super::{Served, hangs};
 use crate::call::reply::shedding::Halfway;
 use crate::client::failure::Failure;
@@ -22,14 +23,21 @@ use crate::status::gate;
 use crate::store::cursor::Date;
 use crate::types::Index;
 
+/// What the queries of one batch share.
+#[derive(Default)]
+pub(super) struct Shared {
+    /// The read index of the linearizable ones. All of them have arrived before it is requested.
+    barrier: OnceCell<Index>,
+    pub(super) together: Together,
+}
+
 impl Served {
-    /// Answers one query. `barrier` holds the read index that the linearizable queries of a batch
-    /// share. They can share it because all of them have arrived before it is requested.
+    /// Answers one query.
     pub(super) async fn query(
         &self,
         request: wire::QueryRequest,
         call: &Call,
-        barrier: Option<&OnceCell<Index>>,
+        batch: Option<&Shared>,
     ) -> Result<wire::QueryResponse, Failure> {
         let deadline = self.begin(call, &request.cluster_id, request.timeout_ms)?;
         let format = self.state.format(call, request.group.as_ref());
@@ -65,21 +73,30 @@ impl Served {
         // The answer will show at least this index. A read without a query only waits for the
         // state.
         let min_index = if consistency == Consistency::Linearizable {
-            self.catch_up(barrier, deadline).await?
+            self.catch_up(batch.map(|batch| &batch.barrier), deadline).await?
         } else {
             self.until(deadline).read(None, consistency.into()).await?.index
         };
 
         let replica = &self.mailbox.replica;
         let halfway = Halfway::of(deadline.saturating_duration_since(Instant::now()));
-        let answering = async {
-            let permit = call.query_permit().await?;
+        let admit = || -> Result<Index> {
             // Under overload, this refuses a query that has waited for half of its time (R70).
             replica.admit_query(halfway)?;
-            // A state in memory knows only the index of its last command, not that of a snapshot.
-            let min_index = min_index.max(replica.status.borrow().applied);
             // Do not run the query if its connection has too many unread responses by now.
             call.check_room(0)?;
+            // A state in memory knows only the index of its last command, not that of a snapshot.
+            Ok(min_index.max(replica.status.borrow().applied))
+        };
+        let answering = async {
+            if let Some(batch) = batch.filter(|_| typed.is_in_memory()) {
+                let min_index = admit()?;
+                if let Some(answered) = batch.together.answer(query.clone()).await {
+                    return Ok((Ok(answered), min_index));
+                }
+            }
+            let permit = call.query_permit().await?;
+            let min_index = admit()?;
             Ok((AssertUnwindSafe(typed.answer(&query, permit)).catch_unwind().await, min_index))
         };
         let in_time =

@@ -6,7 +6,7 @@ use super::cluster::Cluster;
 use crate::call::reply::{Waiter, reply};
 use crate::consensus::node::effect::Job;
 use crate::consensus::node::envelope;
-use crate::consensus::node::event::{Again, Applied, Event, Freshness, Proposal, StoreEvent};
+use crate::consensus::node::event::{Again, Applied, Event, Freshness, Proposal, Read, StoreEvent};
 use crate::error::Error;
 use crate::status::StoreState;
 use crate::types::NodeId;
@@ -226,6 +226,29 @@ fn r69_a_leader_that_stops_appends_the_burst_that_it_holds() {
     c.event(1, Event::Stop);
     c.stabilize();
     assert_eq!(finish(&mut c, "a"), names("a", 300));
+}
+
+#[test]
+fn r15_a_barrier_passes_only_a_store_without_work_whose_callers_read_it() {
+    for (is_read_by_callers, has_work) in [(true, false), (true, true), (false, false)] {
+        let mut c = Cluster::new(1).led(3);
+        c.write(1);
+        c.tick_all(4);
+        c.at(1)
+            .replica
+            .as_mut()
+            .expect("a running node")
+            .node_mut()
+            .set_read_by_callers(is_read_by_callers);
+        c.at(1).store_held = true;
+        c.write(has_work.into());
+
+        let (reply, mut waiter) = reply(None);
+        c.event(1, Event::Read(Read::new(None, Freshness::Linearizable, reply)));
+        c.stabilize();
+        let index = waiter.answer().map(|answer| answer.expect("a barrier").index);
+        assert_eq!(index, (is_read_by_callers && !has_work).then(|| c.core(1).commit()));
+    }
 }
 
 #[test]

@@ -96,7 +96,7 @@ async fn whole_frames_may_wait_for_longer_than_the_keepalive() {
     let (mut far, mut link) = end(1 << 20);
     far.ping_interval = 1000 * SECOND;
     (0..20).for_each(|_| near.push(chunk(10)));
-    let size = near.output.len() / 20;
+    let size = near.output.buffer.len() / 20;
     let slowly = async {
         for _ in 0..20 {
             sleep(SECOND).await;
@@ -121,5 +121,5 @@ async fn a_stranger_gets_no_memory_for_large_frames_or_unread_answers() {
     let bytes = [[PING, 0, 0, 0, 0].repeat(10_000), vec![MESSAGE, 1, 0, 1, 0]].concat();
     let (ended, _) = tokio::join!(near.receive::<pb::Batch>(), far.write_all(&bytes));
     assert_eq!(ended.unwrap_err().code(), Code::OutOfRange);
-    assert!(near.output.len() <= input::HEADER);
+    assert!(near.output.buffer.len() <= input::HEADER);
 }
