@@ -220,6 +220,7 @@ bugs! {
     ReplayUnchecked "replay-unchecked" "R57" Sim(300), "a replay is not compared with the replies of the last run";
     ReplayServed "replay-served" "R77" Deploys(100), "a replica serves although its new program has changed a replay";
     UpgradesOutvote "upgrades-outvote" "R77" Deploys(100), "upgraded members that follow another rule outvote the old one";
+    BarrierBeforeApply "barrier-before-apply" "R15" Deploys(100), "the event loop answers a barrier although the Store has entries to apply";
     StateUnchecked "state-unchecked" "R57" Deploys(100), "a replay is not compared with the state that the last stop has kept";
     FieldsIgnored "fields-ignored" "R77" Deploys(100), "a Store drops a field that holds a value, without consent";
     MinorityServes "minority-serves" "R49" Deploys(100), "a replica that differs from a quorum keeps answering";

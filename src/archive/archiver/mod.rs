@@ -6,10 +6,11 @@
 //! 1. It confirms that this node still leads, and begins to delete expired objects if that is due
 //!    (`retention`).
 //! 2. It *polls* the members: each reports its new entries and finished backups, and gets a
-//!    *notice* with the state of the archive (`collect`).
+//!    *notice* with the state of the archive (`poll`).
 //! 3. It records the damage that checks have found (`reread`, `retention`).
-//! 4. If a *round* is due, it fetches the new entries, and writes them as one object, a *segment*.
-//!    It then orders the backups, or *bases*, that are due (`orders`).
+//! 4. If a *round* is due, it fetches the new entries, and writes them as one object, a *segment*
+//!    (`collect`), which also names the groups that are not completely archived (`lag`). It then
+//!    orders the backups, or *bases*, that are due (`orders`).
 //! 5. If the *chapter*, a series of segments, is long enough or history is to expire, it begins the
 //!    next chapter. For that it writes a *ledger*, which describes the whole history so far.
 //!
@@ -23,7 +24,9 @@
 mod clocks;
 mod collect;
 mod copies;
+mod lag;
 mod orders;
+mod poll;
 mod reread;
 mod reserve;
 mod retention;

@@ -9,7 +9,7 @@ use super::effect::Effect;
 use super::flow::lag::is_backlogged;
 use super::flow::{backpressure, probe_throttle};
 use super::health::vitals;
-use super::leadership::bridge;
+use super::leadership::probes;
 use super::roll_call;
 use super::snapshots::{pins, stragglers};
 use super::validate::{self, GateView, Reject, Severity};
@@ -210,7 +210,7 @@ impl Node {
     /// Validates a message of an authenticated peer, and passes it to the engine.
     pub(super) fn on_message(&mut self, from: RaftId, mut message: Message) {
         // A probe tests a link between two members, and is not meant for the engine (R30).
-        if let Some(probe) = bridge::probe_in(&message) {
+        if let Some(probe) = probes::probe_in(&message) {
             return self.leadership.bridge.on_probe(&mut self.core, from, probe);
         }
         let Self { core, inbound, reads, .. } = self;

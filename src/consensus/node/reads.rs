@@ -206,7 +206,8 @@ impl Reads {
         let store = &core.store;
         let has_state =
             store.applied > store.floor && store.installing.is_none() && !store.is_paused;
-        if store.is_read_by_callers && has_state && store.applied >= emitted {
+        let is_current = store.applied >= emitted || zoo::has(Bug::BarrierBeforeApply);
+        if store.is_read_by_callers && has_state && is_current {
             let is_barrier =
                 |read: &mut Read| read.query.is_none() && read.freshness == Freshness::Linearizable;
             for read in reads.extract_if(.., is_barrier) {

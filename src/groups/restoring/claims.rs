@@ -5,6 +5,15 @@
 //! writes a *claim* into the restore record of the catalogue, which says what it is about to
 //! change. To *fence* a restore is to make sure that none of its claims takes effect later.
 //!
+//! | a claim to | has taken effect if | after a fence |
+//! | --- | --- | --- |
+//! | create | the group is from a backup | it may still happen, but undoes no write |
+//! | refill | the group's entry names that refill | the catalogue refuses it |
+//! | replace | a restore entry follows its membership | that membership has ended |
+//!
+//! A fence first stops the restore in the catalogue, which then records no further claim. So the
+//! claims that it reads next are all that can still take effect, and it revokes each of them.
+//!
 //! Invariants (R60):
 //! - A node changes a group only after the record has its claim, which a resume inherits.
 //! - The group itself shows whether a claim has taken effect, so a lost report does no harm.
@@ -25,7 +34,30 @@ use crate::groups::group::Target;
 use crate::groups::kind::Untyped;
 use crate::groups::names;
 use crate::mailbox::Consistency;
-use crate::types::Membership;
+use crate::types::{Index, Membership};
+
+/// What a claim is about to do to its group.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Change {
+    /// Create the group from a backup.
+    Create,
+    /// Drop the replicas of the group, and begin it again from a backup.
+    Refill,
+    /// Replace the state by a restore entry, which only the membership with this index can append.
+    Replace { membership: Index },
+}
+
+impl Change {
+    /// The stored claim has no field for its kind. A group that is yet to be created has no id, and
+    /// only a replacement is bound to a membership.
+    fn of(claim: &RestoreClaim) -> Self {
+        match (claim.group, claim.membership) {
+            (0, _) => Self::Create,
+            (_, None) => Self::Refill,
+            (_, Some(membership)) => Self::Replace { membership },
+        }
+    }
+}
 
 impl Run {
     /// Records a claim. The caller may change the group only if this returns true. It returns false
@@ -53,19 +85,22 @@ impl Run {
         let claim =
             shared.catalogue.read().last_restore().and_then(|r| r.claims.get(&name).cloned());
         let Some(claim) = claim else { return Ok(false) };
+        let change = Change::of(&claim);
 
-        // A claim without a group id was for a creation, which has happened if the group is from a
-        // backup.
+        // A creation has happened if the group is from a backup. Any other claim with another id was
+        // for a former group of this name.
         if claim.group != entry.id {
-            return Ok(claim.group == 0 && !entry.source.is_empty());
+            return Ok(change == Change::Create && !entry.source.is_empty());
         }
 
         // After this read, at least one replica has applied every committed restore. It may be any
         // replica, so `members` checks below that each one has answered.
         target.read(None, Consistency::Linearizable).await?;
 
-        // A claim without a membership was for a refill.
-        let Some(membership) = claim.membership else { return Ok(entry.refill == claim.refill) };
+        // The other claim to an existing group is a refill, which the catalogue records.
+        let Change::Replace { membership } = change else {
+            return Ok(entry.refill == claim.refill);
+        };
 
         let reports = shared.survey_members(entry.id, root.timeout()).await;
         members(&shared.catalogue.read(), entry, &reports, false)?;
@@ -108,9 +143,10 @@ impl Record {
     /// Other claims need nothing: the catalogue itself refuses a late refill, and a late creation
     /// undoes no write.
     async fn revoke(&self, claim: &RestoreClaim) -> Result<()> {
+        let Change::Replace { membership: index } = Change::of(claim) else { return Ok(()) };
         let Self { shared, root } = self;
         let entry = shared.catalogue.read().group(claim.group).filter(|e| e.is_visible()).cloned();
-        let Some((entry, index)) = entry.zip(claim.membership) else { return Ok(()) };
+        let Some(entry) = entry else { return Ok(()) };
 
         let reports = shared.survey_members(entry.id, root.timeout()).await;
         let mut known = Vec::new();

@@ -233,7 +233,9 @@ impl Driver {
         let parts = Parts::new(replica, (snapshots, disk), link, SendPermits::new(0, 0));
         let applying = parts.apply.start(store, origin, holds.clone());
         let held = holds.clone();
-        let applying = tokio::spawn(applying.map(move |store| drop((store, held))).boxed());
+        let applying = tokio::spawn(
+            applying.then(|store| applier::release(store.ok().flatten(), held)).boxed(),
+        );
         self.handler.snapshots.get_or_init(|| parts.snapshotter.clone());
 
         #[cfg(feature = "groups")]

@@ -26,6 +26,20 @@ use crate::store::stream::{Capture, Snapshot};
 use crate::store::{self, Store, consent};
 use crate::types::digest::mix;
 
+impl<M: StateMachine, C: Codec> Machine<M, C> {
+    /// A clone that also shares what is known about the size of the state.
+    fn with_extent(&self) -> Self {
+        Self { extent: self.extent.clone(), ..self.clone() }
+    }
+
+    /// Calls `StateMachine::view`, which may copy a pointer for each entry.
+    async fn view(&self) -> Result<Option<M>> {
+        let shared = self.with_extent();
+        let view = move || shared.read().map(|state| shared.extent.view(&state.machine));
+        aside::run(self.extent.has_view(), view).await?
+    }
+}
+
 #[async_trait]
 impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
     async fn apply_commands(&mut self, batch: &[store::Command<'_>]) -> Vec<Result<Vec<u8>>> {
@@ -66,12 +80,8 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
 
     async fn capture(&self) -> Result<Capture> {
         let writer = self.writer.get().copied();
-        let (backup, view, is_large) = {
-            let state = self.read()?;
-            let view = self.extent.view(&state.machine);
-            let is_large = view.is_none() && !extent::is_tiny(&state.machine);
-            (lock(&state.backup).take(), view, is_large)
-        };
+        let view = self.view().await?;
+        let backup = lock(&self.read()?.backup).take();
         // A view is a cheap copy from `StateMachine::view`. It is encoded later, while commands are
         // applied.
         if let Some(view) = view {
@@ -84,7 +94,8 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
 
         // Without a view, the state is encoded under the lock. Only the check that the bytes decode
         // to the same state runs later.
-        let shared = Self { extent: self.extent.clone(), ..self.clone() };
+        let is_large = !extent::is_tiny(&self.read()?.machine);
+        let shared = self.with_extent();
         let encode = move || -> Result<_> {
             let state = shared.read()?;
             let encoded = encode_state::<M, C>(&state.machine).map_err(Error::fatal)?;
@@ -98,13 +109,10 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
     }
 
     async fn digest(&self) -> Result<Option<DigestView>> {
-        let is_large = {
-            let state = self.read()?;
-            if let Some(view) = state.machine.view() {
-                return Ok(Some(DigestView::new(move |hasher| view.feed_digest(hasher))));
-            }
-            !extent::is_tiny(&state.machine)
-        };
+        if let Some(view) = self.view().await? {
+            return Ok(Some(DigestView::new(move |hasher| view.feed_digest(hasher))));
+        }
+        let is_large = !extent::is_tiny(&self.read()?.machine);
         let shared = self.clone();
         let terms = IN_PLACE.try_with(Clone::clone).ok();
         aside::run(is_large, move || digest::in_place(&shared.read()?.machine, terms).map(Some))
@@ -120,9 +128,14 @@ impl<M: StateMachine, C: Codec> Store for Machine<M, C> {
     }
 
     async fn snapshot(&self) -> Result<Vec<u8>> {
-        let mut bytes = Vec::new();
-        self.capture().await?.write_to(&mut bytes)?;
-        Ok(bytes)
+        let capture = self.capture().await?;
+        let is_large = capture.size().is_none_or(|size| size > extent::TINY);
+        let write = move || -> Result<_> {
+            let mut bytes = Vec::new();
+            capture.write_to(&mut bytes)?;
+            Ok(bytes)
+        };
+        aside::run(is_large, write).await?
     }
 
     async fn restore(&mut self, snapshot: &[u8]) -> Result<()> {

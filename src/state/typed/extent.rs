@@ -43,6 +43,10 @@ impl Extent {
         view
     }
 
+    pub(super) fn has_view(&self) -> bool {
+        self.has_view.load(Relaxed)
+    }
+
     /// Records the size of the encoded state. Whenever that passes a power of two between
     /// [`SMALL`] and [`LARGE`], it also compares the size with [`measure`], which may overestimate it.
     pub(super) fn set_size<M: StateMachine>(&self, state: &M, bytes: u64) {
@@ -58,7 +62,7 @@ impl Extent {
 
     /// Whether a state is large and has no view. Reads at most about [`LARGE`] bytes of it.
     pub(super) fn is_slow<M: StateMachine>(&self, state: &M) -> bool {
-        if self.has_view.load(Relaxed) || self.view(state).is_some() {
+        if self.has_view() || self.view(state).is_some() {
             return false;
         }
         let limit = self.limit.load(Relaxed).max(LARGE);

@@ -82,6 +82,17 @@ pub const ROWS: &[Row] = rows! {
     "group-write", 64_000, VALUE, 10, [Cpu],
         (groups::write), "a `Raft`", (values::write, Leader);
 
+    // Values near `Config::max_entry_size`.
+    "huge-client-write", 7 * MB, VALUE, 10, [Cpu],
+        (values::client_write, List), SYNCED, (floors::replicated_write);
+    "huge-tls-write", 7 * MB, VALUE, 10, [Cpu],
+        (values::write, LeaderWithTls), "without TLS", (values::write, Leader);
+    "huge-group-write", 7 * MB, VALUE, 10, [Cpu],
+        (groups::write), "a `Raft`", (values::write, Leader);
+    "huge-sqlite-write", 7 * MB, VALUE, 10, [Cpu],
+        (lists::replicated::<InSqlite>, by_bytes),
+        "three plain", (lists::plain::<rusqlite::Connection>, by_bytes);
+
     // A `Vec<u8>`, and structs.
     "vec-command", MB, VALUE, 10, [Cpu],
         (values::client_write, List), "`serialize_bytes`", (values::client_write, Bytes);

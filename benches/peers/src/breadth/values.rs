@@ -107,7 +107,8 @@ pub async fn serving(cell: &Cell, count: u64) -> Result<(Vec<Node<Handle<Shelf>>
     let addrs = crate::ports::free_addrs(count as usize)?;
     let nodes = nodes::cluster(cell, count, |seat| {
         let (raft, shelf) = open(seat)?;
-        let options = ServeOptions::default().authorize(|_| async { Ok(()) });
+        let mut options = ServeOptions::default().authorize(|_| async { Ok(()) });
+        options.max_message_size = Config::default().max_entry_size as usize;
         shelf.serve_clients(&addrs[seat.id as usize - 1], options)?;
         Ok((raft, shelf))
     });

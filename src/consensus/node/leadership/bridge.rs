@@ -13,20 +13,17 @@
 //! - The former leader reports the link as broken until one of its own pings is answered. Until
 //!   then, no optional transfer goes to either end.
 //!
-//! Probes travel as attachments of heartbeat responses. The `true` in `Ask`, `Ping` and `Pong` has
-//! no meaning: a protobuf variant needs a value. `health::mesh` uses the same probes to watch the
-//! links between followers.
+//! `probes` has their form on the wire. `health::mesh` uses the same probes to watch the links
+//! between followers.
 
-use prost::Message as _;
-
-use crate::base::internal::Attachment;
+use super::probes;
 use crate::base::internal::attachment::Probe;
 use crate::consensus::node::core::Core;
 use crate::consensus::node::effect::Effect;
 use crate::consensus::node::health::mesh::{self, Mesh};
 use crate::consensus::node::snapshots::pins;
 use crate::consensus::node::successor::is_good_choice;
-use crate::types::{Message, MessageType, RaftId};
+use crate::types::{Message, RaftId};
 
 /// For how many election timeouts a voter must reach more members before it takes over. A member
 /// that starts may connect to that voter before it connects to the leader.
@@ -63,22 +60,6 @@ struct AnsweredPing {
     tick: u64,
 }
 
-/// The probe in a message, if it is one. A real heartbeat response with an attachment always has an
-/// applied index.
-pub(in crate::consensus::node) fn probe_in(message: &Message) -> Option<Probe> {
-    let is_probe = message.answers_heartbeat() && message.aside.applied == 0;
-    let bytes = message.vitals.as_deref().filter(|_| is_probe)?;
-    Attachment::decode(&bytes[..]).ok()?.probe
-}
-
-impl Message {
-    /// Whether a leader asks for probes with it, and so may hand over because of a broken link.
-    #[cfg(feature = "groups")]
-    pub(crate) fn asks_for_probes(&self) -> bool {
-        matches!(probe_in(self), Some(Probe::Ask(_)))
-    }
-}
-
 #[cfg(feature = "groups")]
 impl crate::consensus::node::Node {
     /// Whether a transfer that a broken link has caused may still be running.
@@ -108,7 +89,7 @@ impl Bridge {
             Probe::Ask(_) if from == leader => send(core, Probe::Ping(true), |_, id| id != from),
             // With a stalled disk, this member may answer no leader.
             Probe::Ping(_) if !core.is_disk_stalled() => {
-                core.out.push(Effect::Send(vec![message(core, from, Probe::Pong(true))]));
+                core.out.push(Effect::Send(vec![probes::message(core, from, Probe::Pong(true))]));
             }
             Probe::Pong(_) if is_member(from) => {
                 core.peers.entry(from).is_cut_off = false;
@@ -207,21 +188,8 @@ fn is_missing(core: &Core, id: RaftId) -> bool {
 
 fn send(core: &mut Core, probe: Probe, is_for: impl Fn(&Core, RaftId) -> bool) {
     let receivers = others(core).filter(|id| is_for(core, *id));
-    let messages: Vec<Message> = receivers.map(|to| message(core, to, probe)).collect();
+    let messages: Vec<Message> = receivers.map(|to| probes::message(core, to, probe)).collect();
     if !messages.is_empty() {
         core.out.push(Effect::Send(messages));
     }
-}
-
-/// A probe has no term, so it need not wait for the disk (R2).
-fn message(core: &Core, to: RaftId, probe: Probe) -> Message {
-    let mut message = Message::new(Default::default());
-    let inner = &mut message.inner;
-    inner.msg_type = MessageType::MsgHeartbeatResponse;
-    inner.from = core.raft_id();
-    inner.to = to;
-
-    let attachment = Attachment { probe: Some(probe), ..Attachment::default() };
-    message.vitals = Some(Box::new(attachment.encode_to_vec().into()));
-    message
 }

@@ -18,7 +18,10 @@ use crate::offline::numbering;
 use crate::runtime::host::View;
 use crate::runtime::host::standing::Standing;
 use crate::status::alarm::Kind;
-use crate::types::{ClusterId, Member, Membership};
+use crate::types::{ClusterId, Member, Membership, RaftId};
+
+/// The raft id of the first member of a cluster that was bootstrapped.
+const FIRST_RAFT_ID: RaftId = 1;
 
 /// How the cluster of this node began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,18 +48,26 @@ pub(in crate::runtime::cluster) fn is_alone(view: &View) -> bool {
     let (Some(membership), Some((_, own))) = (&view.membership, view.cluster()) else {
         return false;
     };
-    // Raft ids are assigned in sequence. If this node has the id 1 and there are two members, the
-    // next id is 3, unless a member has been removed.
-    let none_removed = membership.next_raft_id <= own + membership.members.len() as u64;
-    none_removed && membership.members.iter().all(|m| m.raft_id == own || !m.has_joined())
+    !has_removed_since(membership, own)
+        && membership.members.iter().all(|m| m.raft_id == own || !m.has_joined())
+}
+
+/// Whether more raft ids were assigned, from `first` on, than there are members.
+///
+/// A membership does not list its former members. But raft ids are assigned in sequence and never
+/// reused, so a surplus id proves a removal: with the first id 1 and two members, the next id is 3,
+/// unless a member was removed. The removal of an id below `first` does not show.
+fn has_removed_since(membership: &Membership, first: RaftId) -> bool {
+    membership.next_raft_id > first + membership.members.len() as u64
 }
 
 /// The first member of this node's cluster, which has the raft id 1, if all others that have joined
 /// are read replicas (`learner_only`).
 pub(super) fn sole_voter(view: &View) -> Option<&Member> {
     let membership = view.membership.as_ref()?;
-    let mut others = membership.members.iter().filter(|m| m.raft_id != 1 && m.has_joined());
-    membership.by_raft(1).filter(|_| others.all(|m| m.learner_only))
+    let mut others =
+        membership.members.iter().filter(|m| m.raft_id != FIRST_RAFT_ID && m.has_joined());
+    membership.by_raft(FIRST_RAFT_ID).filter(|_| others.all(|m| m.learner_only))
 }
 
 /// Whether this node would acknowledge writes as soon as it starts, and may have a conflict.

@@ -69,7 +69,7 @@ fn report(replica: &ReplicaHandle, round: RoundId, digested: Digested) {
 impl<S: Store> Task<S> {
     /// Takes a view of the state for this round of the comparison, and hashes it in the background.
     pub(super) async fn digest(&mut self, round: RoundId, may_decline: bool) {
-        let is_slow = self.is_slow_to_read();
+        let is_slow = self.is_slow_to_read().await;
         if is_slow && may_decline {
             return report(&self.shared.replica, round, Digested::Declined);
         }

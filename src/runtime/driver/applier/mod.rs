@@ -53,7 +53,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use super::replica_handle::ReplicaHandle;
 use super::resources::StoreDisk;
 use crate::base::protocol::SKIPS_BY_COMMAND;
-use crate::base::tasks;
+use crate::base::{system, tasks};
 use crate::config::Config;
 use crate::consensus::node::Boot;
 use crate::consensus::node::effect::{Committed, Job};
@@ -312,6 +312,21 @@ async fn supervise<S: Store>(mut task: Task<S>, mut exit: ExitGuard) -> Option<S
     // After a failure, the Store is dropped and not returned.
     ran.ok()?;
     Arc::try_unwrap(task.store).map_err(|_| fatal.report(still_shared())).ok()
+}
+
+fn is_typed_in_memory(store: &impl Store) -> bool {
+    store.applied().is_none() && store.internals().is_some_and(|store| store.has_types())
+}
+
+/// Drops the Store of a task that has ended, and then `holds`. A typed state in memory may take
+/// seconds to free, so a blocking thread does that.
+pub(crate) async fn release<S: Store>(store: Option<S>, holds: mpsc::Sender<()>) {
+    if store.as_ref().is_some_and(is_typed_in_memory) && !system::is_simulated() {
+        // If the runtime ends, it drops both itself. A panic of `Drop` has nobody to go to.
+        drop(tasks::blocking(|| drop((store, holds))).await);
+    } else {
+        drop((store, holds));
+    }
 }
 
 /// The state that only the apply task uses.

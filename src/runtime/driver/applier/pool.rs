@@ -49,7 +49,8 @@ impl Applier {
     ) -> JoinHandle<()> {
         let blocks = needs_thread(&store);
         self.is_pooled.store(blocks, Ordering::Relaxed);
-        let work = self.task(store, origin, holds.clone()).map(|store| drop((store, holds)));
+        let work =
+            self.task(store, origin, holds.clone()).then(|store| super::release(store, holds));
         if !blocks {
             return tokio::spawn(work.boxed());
         }

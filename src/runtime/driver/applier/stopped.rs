@@ -11,8 +11,8 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use slog::{info, warn};
 
-use super::Task;
 use super::failures::notes::{Notes, STOPPED_FILE};
+use super::{Task, is_typed_in_memory};
 use crate::base::lock::lock;
 use crate::base::tasks;
 use crate::config::Durability;
@@ -141,12 +141,11 @@ impl<S: Store> Task<S> {
     pub(super) async fn keep_stopped(&mut self) {
         let replica = self.shared.replica.clone();
         let order = lock(&replica.replicas).copy_at_stop;
-        let is_in_memory = self.store.applied().is_none();
-        let is_typed = self.store.internals().is_some_and(|store| store.has_types());
+        let is_typed = is_typed_in_memory(&*self.store);
         let is_durable = replica.config.durability != Durability::Volatile;
         // A group that is deleted or moved ends while its node runs.
         let node_stops = replica.host.phase() >= Phase::Stopping;
-        if order == CopyAtStop::Stays || !(is_in_memory && is_typed && is_durable && node_stops) {
+        if order == CopyAtStop::Stays || !(is_typed && is_durable && node_stops) {
             return;
         }
 

@@ -15,10 +15,10 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::failures::shortage::{Shortage, lack_in};
-use super::{Applier, Task, still_shared};
+use super::{Applier, Task, is_typed_in_memory, still_shared};
 use crate::base::lock::lock;
 use crate::base::protocol::STRICT_FIELDS;
-use crate::base::tasks;
+use crate::base::{system, tasks};
 use crate::consensus::node::event::Purpose;
 use crate::consensus::node::event::Work;
 use crate::consensus::node::event::{Event, SnapshotEvent};
@@ -56,9 +56,9 @@ impl<S: Store> Task<S> {
         may_decline: bool,
     ) {
         self.applied = self.applied.max(position.index);
+        let is_slow = self.is_slow_to_read().await;
         let Applier { replica, disk, slot, slow_calls, .. } = &*self.shared;
         let ticket = lock(&slot.ticket).take();
-        let is_slow = self.is_slow_to_read();
         // A slow capture would block the writes of a leader, so it is declined if the node allows
         // that (R41).
         if is_slow && may_decline && replica.snapshot_handover.load(Ordering::Relaxed) {
@@ -114,9 +114,14 @@ impl<S: Store> Task<S> {
 
     /// Whether reading the whole state takes long. A panic of the Store counts as no, and the call
     /// that follows reports it.
-    pub(super) fn is_slow_to_read(&self) -> bool {
-        let is_slow = || self.store.internals().is_some_and(|store| store.is_slow_to_read());
-        catch_unwind(AssertUnwindSafe(is_slow)).unwrap_or(false)
+    pub(super) async fn is_slow_to_read(&self) -> bool {
+        let store = self.store.clone();
+        let is_slow = move || store.internals().is_some_and(|store| store.is_slow_to_read());
+        // The answer may take a walk through megabytes of a state in memory.
+        match is_typed_in_memory(&*self.store) && !system::is_simulated() {
+            true => tasks::blocking(is_slow).await.unwrap_or(false),
+            false => catch_unwind(AssertUnwindSafe(is_slow)).unwrap_or(false),
+        }
     }
 
     /// Lets a typed state name this program in its snapshot, if every member can read that (R77).

@@ -156,6 +156,8 @@ impl Deploys {
         for _ in 0..2 + self.rng.below(5) {
             let (id, is_big) = (self.rng.pick(&self.ids), self.rng.one_in(2));
             self.order(id, is_big && self.release != Release::Skewed).await.expect("an order");
+            // The other nodes have not applied it yet (R15).
+            self.read_all().await;
             if self.rng.one_in(3) {
                 self.node(id).snapshot_now().await.expect("a snapshot");
             }
