@@ -94,9 +94,19 @@ impl Sink for Output {
 
 #[test]
 fn shared_entries_are_written_in_their_places_in_pieces_of_any_size() {
-    use crate::types::eraftpb::Entry;
+    struct Entry(Bytes);
 
-    let entry = |size: usize| Entry { data: vec![size as u8; size].into(), ..Entry::default() };
+    impl Part for Entry {
+        fn write(&self, out: &mut impl Sink) {
+            out.shared(4, &self.0);
+        }
+
+        fn is_short(&self) -> bool {
+            self.0.len() < 1000
+        }
+    }
+
+    let entry = |size: usize| Entry(vec![size as u8; size].into());
     let entries = [SHARED_FROM, 3, SHARED_FROM + 1, SHARED_FROM + 2, 2000].map(entry);
     let mut expected = Vec::new();
     entries.iter().for_each(|entry| expected.part(7, entry));
