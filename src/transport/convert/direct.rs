@@ -98,12 +98,12 @@ pub(crate) fn max_len(message: &Message) -> usize {
 /// Appends a batch of these messages to `out`. None of them may have a snapshot.
 pub(crate) fn encode<'a>(messages: impl Iterator<Item = &'a Message>, out: &mut impl Sink) {
     let mut health_data = Vec::new();
-    messages.enumerate().for_each(|(position, message)| {
+    for (position, message) in messages.enumerate() {
         out.part(2, message);
         if let Some(vitals) = message.vitals.as_deref() {
             health_data.part(4, &(position as u64, vitals));
         }
-    });
+    }
     if !health_data.is_empty() {
         out.raw(&health_data);
     }
