@@ -84,15 +84,19 @@ impl Scenario for Deploys {
         let needs_peers = matches!(release, Reworded | Ungated | Skewed) || has_database;
         let count = rng.pick(if needs_peers { &[2, 3, 3, 5] } else { &[1, 2, 3, 5] });
 
+        // Half of the clusters have no slow node.
+        let slow = 1 + rng.below(2 * count);
+
         let machines = Arc::<Mutex<BTreeMap<NodeId, Machine>>>::default();
         let shared = machines.clone();
         let config = Config { program_version: 1, own_thread: false, ..Config::default() };
         let cluster = Cluster::new(seed, config, move |id| {
             let mut machines = lock(&shared);
             let machine = machines.entry(id).or_default();
-            let (store, calls) =
+            let (mut store, calls) =
                 programs::start(machine.release, has_database.then(|| machine.disk.clone()));
             machine.calls = Some(calls);
+            store.delay = Duration::from_millis(if id == slow { 60 } else { 0 });
             store
         });
         let cluster = cluster.with_logger(trace.logger(0));

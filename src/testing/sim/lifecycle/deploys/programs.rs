@@ -1,6 +1,7 @@
 //! The releases of a program that keeps the ids of its orders, in memory or in a database.
 
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::FutureExt;
@@ -134,7 +135,7 @@ mod silent {
 struct Wider {
     ids: Option<Vec<u32>>,
     #[serde(default)]
-    pause: std::time::Duration,
+    pause: Duration,
 }
 
 impl StateMachine for Wider {
@@ -246,12 +247,16 @@ impl Calls for Database {
 }
 
 /// The Store of any release, so that one cluster can run them all.
-pub(super) struct Binary(Box<dyn Store>);
+pub(super) struct Binary {
+    store: Box<dyn Store>,
+    /// How long each batch takes, so that reads can arrive while the Store has work.
+    pub(super) delay: Duration,
+}
 
 /// Starts a release, with a database if it gets a disk.
 pub(super) fn start(release: Release, disk: Option<Disk>) -> (Binary, Arc<dyn Calls>) {
     fn of(store: impl Store + Calls + Clone) -> (Binary, Arc<dyn Calls>) {
-        (Binary(Box::new(store.clone())), Arc::new(store))
+        (Binary { store: Box::new(store.clone()), delay: Duration::ZERO }, Arc::new(store))
     }
     fn typed<M: Orders<Command: Send>>() -> (Binary, Arc<dyn Calls>) {
         of(Machine::new(M::default()))
@@ -270,23 +275,26 @@ pub(super) fn start(release: Release, disk: Option<Disk>) -> (Binary, Arc<dyn Ca
 #[async_trait]
 impl Store for Binary {
     async fn apply_commands(&mut self, batch: &[Command<'_>]) -> Vec<Result<Vec<u8>>> {
-        self.0.apply_commands(batch).await
+        if !self.delay.is_zero() {
+            tokio::time::sleep(self.delay).await;
+        }
+        self.store.apply_commands(batch).await
     }
 
     async fn query(&self, query: &[u8]) -> Result<Vec<u8>> {
-        self.0.query(query).await
+        self.store.query(query).await
     }
 
     async fn capture(&self) -> Result<Capture> {
-        self.0.capture().await
+        self.store.capture().await
     }
 
     async fn restore_from(&mut self, snapshot: &mut Snapshot) -> Result<()> {
-        self.0.restore_from(snapshot).await
+        self.store.restore_from(snapshot).await
     }
 
     async fn digest(&self) -> Result<Option<DigestView>> {
-        self.0.digest().await
+        self.store.digest().await
     }
 
     fn replies_are_comparable(&self) -> bool {
@@ -294,11 +302,11 @@ impl Store for Binary {
     }
 
     fn internals(&self) -> Option<&dyn Internals> {
-        self.0.internals()
+        self.store.internals()
     }
 
     fn applied(&self) -> Option<Index> {
-        self.0.applied()
+        self.store.applied()
     }
 
     async fn belongs_to(&mut self, _: Incarnation) -> Result<()> {
