@@ -54,7 +54,7 @@ const TYPED_INSTRUCTIONS: [(&str, u64); 6] = [
     ("StateMachine on the leader", 18_500),
     ("StateMachine on a follower", 27_500),
     ("Client", 56_000),
-    ("a Vec<u8> of 16 KiB", 1_620_000),
+    ("a Vec<u8> of 16 KiB", 365_000),
     ("SQLite, write", 110_000),
     ("SQLite, read", 32_000),
 ];
