@@ -107,6 +107,20 @@ async fn a_follower_shows_the_view_of_the_leader_and_takes_orders() {
 }
 
 #[real(processes, multi_thread)]
+async fn the_status_names_the_cap_of_a_healthy_follower() {
+    let dir = tempfile::tempdir().unwrap();
+    let first = start(1, dir.path(), false, None);
+    let capped = Config { max_program_version: Some(4), ..config_of(2, dir.path(), false) };
+    let second = listen(capped).spawn_via(2, Some(&first));
+    second.voters(2).await;
+    let output = for_people(dir.path(), &second.addr, "status").output().await.unwrap();
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(text.contains("max_program_version is 4 on node 2"), "{output:?}");
+    first.crash().await;
+    second.crash().await;
+}
+
+#[real(processes, multi_thread)]
 async fn the_only_given_node_is_removed_whether_it_follows_or_leads() {
     let dir = tempfile::tempdir().unwrap();
     let first = start(1, dir.path(), true, None);

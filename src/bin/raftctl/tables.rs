@@ -54,9 +54,8 @@ pub(crate) fn status(overview: &Overview) -> String {
     let mut lines = vec![format!(
         "cluster {cluster}, term {term}, commit {commit}, protocol version {protocol}, program version {program}"
     )];
-    if let Some((id, cap)) =
-        views(overview).find_map(|v| Some((v.status.id, v.status.max_program_version?)))
-    {
+    let cap = |View { status, .. }: &View| Some((status.id, status.max_program_version?));
+    if let Some((id, cap)) = views(overview).chain([&overview.node]).find_map(cap) {
         lines.push(format!("max_program_version is {cap} on node {id}"));
     }
 
