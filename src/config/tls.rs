@@ -66,7 +66,8 @@ pub struct Tls {
     pub key: PathBuf,
     /// A PEM file with the certificate of the CA. A node can join the cluster with any certificate
     /// that this CA has signed for the node's host, unless [`Tls::operators`] lists its name. So
-    /// use a CA that signs certificates for this cluster only.
+    /// use a CA that signs certificates for this cluster only. The file may also hold the CA's
+    /// [revocation list](crate::manual::tls#revoke-a-certificate).
     pub ca: PathBuf,
     /// Whether this node also accepts connections without TLS, and makes one where the other node
     /// speaks no TLS. Default false. True is for the change of a running cluster from plain

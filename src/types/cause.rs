@@ -66,8 +66,8 @@ causes! {
     /// The kind of a [`Finding`](crate::Finding). It serializes as its code, such as `clock-skew`.
     ///
     /// The level is *unavailable* for a missing quorum or leader, `calls-fail`, `store-disk-full`,
-    /// `out-of-files`, `restored-alone`, `member-elsewhere`, `copy-runs`, `isolated`, `no-schema` and
-    /// `awaits-restore`.
+    /// `out-of-files`, `restored-alone`, `member-elsewhere`, `copy-runs`, `isolated`, `held`,
+    /// `groups-unavailable`, `no-schema`, `awaits-restore` and `restore-unfinished`.
     /// It is *at risk* while replicas or a replay differ, and stays *healthy* with `peers-silent`,
     /// `contents-kept`, `former-history`, `older-sqlite` and `keys-evicted`. For a problem of a member
     /// or a Store, it depends on how many voters are left. Most others are *degraded*.
