@@ -35,7 +35,10 @@ async fn run() -> Result<(), BoxError> {
     settings.peers = file.nodes;
     let options = permissions(&file.raft);
     settings.config = file.raft;
-    // To keep the way back to an earlier binary open, an operator sets `max_program_version`.
+    // An operator who names a version wants to keep the way back to an earlier binary open.
+    if settings.config.program_version != 0 {
+        return Err("raft.program_version cannot be set: write max_program_version instead".into());
+    }
     settings.config.program_version = machine::RENEWS_TOKENS;
     settings.archive = file.archive;
 
