@@ -6,7 +6,7 @@ use prost::Message;
 use raftline::typed::{Codec, MessagePack};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, JoinSet};
 use tonic::Status;
 use tonic::codegen::http;
 use tonic::transport::Channel;
@@ -294,10 +294,11 @@ async fn r39_a_watcher_gets_every_change_beside_a_stalled_one() {
 async fn r39_each_watch_of_one_connection_is_served_or_refused_and_calls_still_pass() {
     let node = limited(|options| options.max_watchers = 1200).await;
     let mut raw = connect(&node.addr).await;
-    let mut watches = Vec::new();
+    let mut watches = JoinSet::new();
     let refusal = loop {
         match within_limit(raw.watch(watch(0))).await {
-            Ok(served) => watches.push(served),
+            // h2 closes a connection that holds too many unread frames, such as reports of progress.
+            Ok(served) => _ = watches.spawn(served.into_inner().count()),
             Err(status) => break status,
         }
     };

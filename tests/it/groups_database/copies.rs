@@ -7,7 +7,7 @@ use raftline::Config;
 use raftline::transport::memory::MemoryNetwork;
 
 use super::workers::Node;
-use crate::support::{on_disk, steady};
+use crate::support::{eventually, on_disk, steady};
 
 /// Returns whether all files were copied. A running node may rename or lock one meanwhile.
 fn copy(from: &Path, to: &Path) -> bool {
@@ -47,7 +47,8 @@ async fn the_files_of_earlier_passes_change_no_state() {
     node.sqlite.delete("9").await.unwrap();
     node.redb.delete("9").await.unwrap();
     node.stop().await;
-    assert!(copy(dir.path(), moved.path()));
+    // A thread may still be removing the files of the deleted groups.
+    eventually(|| copy(dir.path(), moved.path())).await;
 
     let node = start(moved.path());
     for group in 0..3 {
