@@ -71,6 +71,9 @@ impl World {
             _ => 0,
         };
         let done = now + delay + per_command * commands as Time;
+        if per_command > 0 {
+            self.slow_until = self.slow_until.max(done);
+        }
         self.schedule.at(done.max(earliest), What::Stored(id, epoch));
     }
 

@@ -12,7 +12,7 @@ use super::oracle::is_quorum;
 use super::plan::Knob;
 use super::schedule::{MS, SECOND, Time};
 use super::world::World;
-use crate::types::{ConfState, Member, MemberRole, Membership, NodeId};
+use crate::types::{ConfState, Index, Member, MemberRole, Membership, NodeId};
 
 /// How long a healed cluster may take to come to rest.
 const REST: Time = 120 * SECOND;
@@ -133,18 +133,30 @@ impl World {
         chosen
     }
 
+    /// The commit index of each running node.
+    fn commits(&self) -> impl Iterator<Item = Index> {
+        self.machines.values().filter_map(|m| Some(m.node()?.inspect().commit))
+    }
+
     /// I15: requires a leader within ten election timeouts and a new write within twenty.
     fn demand_progress(&mut self) {
         let timeout = self.election_timeout();
         let healed = self.now();
+        // A leader settles only once its quorum has the old entries, however many they are.
+        let old = self.commits().max().unwrap_or(0);
+        let (mut since, mut copied) = (healed.max(self.slow_until), 0);
         while self.ready_leader().is_none() {
-            assert!(self.now() < healed + 10 * timeout, "I15: no leader after healing: {self}");
+            let total = self.commits().map(|commit| commit.min(old)).sum();
+            if total > copied {
+                (since, copied) = (since.max(self.now()), total);
+            }
+            assert!(self.now() < since + 10 * timeout, "I15: no leader after healing: {self}");
             self.run_until(self.now() + 100 * MS);
         }
         let written = self.clients.done.len();
         let is_new_write = |r: &Record| r.invoked >= healed && r.is_answered_write();
         while !self.clients.done[written..].iter().any(is_new_write) {
-            assert!(self.now() < healed + 20 * timeout, "I15: no write after healing: {self}");
+            assert!(self.now() < since + 20 * timeout, "I15: no write after healing: {self}");
             if let Some(id) = self.any_up() {
                 self.fresh_write(id);
             }

@@ -115,6 +115,8 @@ pub(super) struct World {
     pub(super) divergence: Option<Divergence>,
     /// Whether the first phase is over, so that no new fault begins.
     pub(super) faults_stopped: bool,
+    /// When the last job ends that `command_us` has slowed down, which may be after the healing.
+    pub(super) slow_until: Time,
     /// Some while the present faults do not end.
     pub(super) lasting: Option<Lasting>,
     /// Whether all machines take part in the second phase.
@@ -146,6 +148,7 @@ impl World {
             caller: Caller::new(watched),
             divergence: None,
             faults_stopped: false,
+            slow_until: 0,
             lasting: None,
             whole: false,
             plan: plan.clone(),
