@@ -120,7 +120,8 @@ impl Scenario for Leaders {
 
     fn play(&mut self) -> BoxFuture<'_, ()> {
         let (seed, seen) = (self.seed, self.seen.clone());
-        let config = Config { own_thread: false, ..Config::default() };
+        // Groups have real directories, whose free space no seed repeats.
+        let config = Config { own_thread: false, disk_reserve: 0, ..Config::default() };
         let run = async move {
             let late = if seed % 2 == 0 {
                 let cluster = Cluster::<Machine<Late>, _>::typed(seed, config, |_| Late::default());
