@@ -160,7 +160,7 @@ impl Scan {
     }
 
     /// How many bytes the file lacks, at least, if it ends inside the frame that follows the valid
-    /// ones. No crash causes that, because a file has its length before it is used.
+    /// ones. A crash causes that only in a file that did not have its length before it was used.
     pub(super) fn lost_bytes(&self, bytes: &[u8], salt: Salt) -> Option<u64> {
         let rest = bytes.get(self.end..)?;
         let (generation, write) = (self.header.generation, self.next_write());
