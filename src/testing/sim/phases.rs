@@ -144,11 +144,13 @@ impl World {
         let healed = self.now();
         // A leader settles only once its quorum has the old entries, however many they are.
         let old = self.commits().max().unwrap_or(0);
-        let (mut since, mut copied) = (healed.max(self.slow_until), 0);
+        let mut since = healed.max(self.slow_until);
+        let mut copied = 0;
         while self.ready_leader().is_none() {
             let total = self.commits().map(|commit| commit.min(old)).sum();
             if total > copied {
-                (since, copied) = (since.max(self.now()), total);
+                since = since.max(self.now());
+                copied = total;
             }
             assert!(self.now() < since + 10 * timeout, "I15: no leader after healing: {self}");
             self.run_until(self.now() + 100 * MS);
