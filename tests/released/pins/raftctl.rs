@@ -160,6 +160,13 @@ async fn until_healthy(nodes: &[Mailbox]) {
     }
 }
 
+/// Whether a status has what a leader learns in the background, possibly after the cluster is
+/// healthy: its free space, and the releases of nodes 1 to 3.
+fn is_complete(all: &Value) -> bool {
+    let has_release = |id| all["leader"]["replicas"]["releases"][id].is_string();
+    all["leader"]["status"]["disk_free"].is_number() && ["1", "2", "3"].into_iter().all(has_release)
+}
+
 async fn stop(nodes: &[Mailbox]) {
     for node in nodes {
         node.shutdown().await.unwrap();
@@ -179,7 +186,7 @@ pub(crate) async fn one_group(program: &Path, dir: &Path) -> Pins {
     handles[0].write(0).await.unwrap();
 
     let mut ctl = Operator { program, dir, at: addrs[0].clone(), pins: Pins::default() };
-    ctl.until("status", "status", |code, _| code == 0).await;
+    ctl.until("status", "status", |code, all| code == 0 && is_complete(all)).await;
     ctl.watch().await;
     ctl.run(&[("members", 0), ("compare", 0), ("snapshot", 0), ("reset-time", 0)]).await;
     ctl.run(&[("backup file", 0), ("backup file", 3), ("verify file", 0), ("plan", 1)]).await;
@@ -190,7 +197,9 @@ pub(crate) async fn one_group(program: &Path, dir: &Path) -> Pins {
     }
     ctl.run_as("set-address", &format!("set-address 2 {}", addrs[1]), 0).await;
     ctl.run_as("add", &format!("add 4 {} --learner", addrs[3]), 0).await;
-    let is_missed = |code, all: &Value| code == 3 && all["leader"]["health"]["level"] == "degraded";
+    let is_missed = |code, all: &Value| {
+        code == 3 && all["leader"]["health"]["level"] == "degraded" && is_complete(all)
+    };
     ctl.until("status with a problem", "status", is_missed).await;
     tokio::spawn(spare.start(4, addrs[..3].to_vec()));
     ctl.run(&[("replace 3 4 --yes", 0), ("remove 4", 3), ("remove 4 --yes", 0)]).await;
@@ -227,11 +236,10 @@ pub(crate) async fn many_groups(program: &Path, dir: &Path, backups: &[&str]) ->
     let one = "status --group ledger/a";
     let is_led = |code, group: &Value| code == 0 && group["leader"].is_number();
     let group = ctl.until(one, one, is_led).await;
-    let is_complete = |code, all: &Value| {
-        let is_measured = all["leader"]["status"]["disk_free"].is_number();
-        code == 0 && is_measured && all.to_string().matches("zone-").count() >= 3
+    let has_zones = |code, all: &Value| {
+        code == 0 && is_complete(all) && all.to_string().matches("zone-").count() >= 3
     };
-    ctl.until("status", "status", is_complete).await;
+    ctl.until("status", "status", has_zones).await;
     ctl.run(&[("members", 0), ("groups", 0), ("groups --unhealthy", 0), ("plan", 0)]).await;
     for line in ["members", "compare", "snapshot", "backup file", "retry"] {
         ctl.run(&[(&format!("{line} --group ledger/a"), 0)]).await;
