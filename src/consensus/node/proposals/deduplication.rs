@@ -61,6 +61,7 @@ fn forwarded_replies(proposals: &mut Proposals, runs: &[pb::Run], refused: &[Ref
     for run in runs {
         let count = run.count as usize;
         let applied = (0..count).filter(|offset| refusal(refused, start + offset).is_none());
+        replies.reserve(count);
         replies.extend(applied.map(|offset| proposals.own.take_reply(run, offset)));
         start += count;
     }

@@ -173,7 +173,7 @@ impl Applier {
         store: S,
         origin: Origin,
         holds: mpsc::Sender<()>,
-    ) -> JoinHandle<Option<S>> {
+    ) -> JoinHandle<Option<Box<S>>> {
         let blocks = thread::needs_thread(&store);
         let task = self.task(store, origin, holds.clone());
         if blocks { thread::spawn(task, &self.replica.fatal, holds) } else { tokio::spawn(task) }
@@ -185,7 +185,7 @@ impl Applier {
         store: S,
         mut origin: Origin,
         holds: mpsc::Sender<()>,
-    ) -> BoxFuture<'static, Option<S>> {
+    ) -> BoxFuture<'static, Option<Box<S>>> {
         #[cfg(feature = "archive")]
         if let Some(archive) = self.replica.archiving() {
             archive.started(&self.replica, origin.last);
@@ -289,8 +289,9 @@ impl Drop for ExitGuard {
     }
 }
 
-/// Runs the task, reports its failure, and waits for its background work.
-async fn supervise<S: Store>(mut task: Task<S>, mut exit: ExitGuard) -> Option<S> {
+/// Runs the task, reports its failure, and waits for its background work. The Store is boxed, because
+/// each scope around this future copies the whole output at every poll, even a pending one.
+async fn supervise<S: Store>(mut task: Task<S>, mut exit: ExitGuard) -> Option<Box<S>> {
     let fatal = exit.applier.replica.fatal.clone();
     let ran = match task.run().await {
         // The node was stopped while it waited for space or a verdict, or while SQL hung.
@@ -311,7 +312,7 @@ async fn supervise<S: Store>(mut task: Task<S>, mut exit: ExitGuard) -> Option<S
     exit.finished = true;
     // After a failure, the Store is dropped and not returned.
     ran.ok()?;
-    Arc::try_unwrap(task.store).map_err(|_| fatal.report(still_shared())).ok()
+    Arc::try_unwrap(task.store).map(Box::new).map_err(|_| fatal.report(still_shared())).ok()
 }
 
 fn is_typed_in_memory(store: &impl Store) -> bool {
@@ -320,8 +321,8 @@ fn is_typed_in_memory(store: &impl Store) -> bool {
 
 /// Drops the Store of a task that has ended, and then `holds`. A typed state in memory may take
 /// seconds to free, so a blocking thread does that.
-pub(crate) async fn release<S: Store>(store: Option<S>, holds: mpsc::Sender<()>) {
-    if store.as_ref().is_some_and(is_typed_in_memory) && !system::is_simulated() {
+pub(crate) async fn release<S: Store>(store: Option<Box<S>>, holds: mpsc::Sender<()>) {
+    if store.as_deref().is_some_and(is_typed_in_memory) && !system::is_simulated() {
         // If the runtime ends, it drops both itself. A panic of `Drop` has nobody to go to.
         drop(tasks::blocking(|| drop((store, holds))).await);
     } else {

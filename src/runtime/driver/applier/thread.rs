@@ -33,10 +33,10 @@ pub(crate) fn needs_thread(store: &(impl Store + ?Sized)) -> bool {
 /// Runs the apply task on a new thread, which then drops the Store and `holds`, in that order. The
 /// returned handle resolves afterwards.
 pub(super) fn spawn<S: Store>(
-    task: BoxFuture<'static, Option<S>>,
+    task: BoxFuture<'static, Option<Box<S>>>,
     fatal: &FatalSink,
     holds: mpsc::Sender<()>,
-) -> JoinHandle<Option<S>> {
+) -> JoinHandle<Option<Box<S>>> {
     let (gone, ended) = oneshot::channel::<()>();
     // The task is sent through a channel, so that it is not dropped if the thread fails to start.
     let (give, take) = oneshot::channel();

@@ -156,7 +156,7 @@ impl Store for Scripted {
 
 struct Rig<S = Scripted> {
     applier: Arc<Applier>,
-    task: JoinHandle<Option<S>>,
+    task: JoinHandle<Option<Box<S>>>,
     disk: FakeDisk,
     events: Vec<Event>,
 }
@@ -232,7 +232,7 @@ impl<S: Store> Rig<S> {
 
     async fn finish(self) -> Option<S> {
         self.applier.finish();
-        self.task.await.unwrap()
+        self.task.await.unwrap().map(|store| *store)
     }
 
     /// The node's end: the error, and that nobody gets the Store any more.
