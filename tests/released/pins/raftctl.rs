@@ -236,11 +236,14 @@ pub(crate) async fn many_groups(program: &Path, dir: &Path, backups: &[&str]) ->
     let one = "status --group ledger/a";
     let is_led = |code, group: &Value| code == 0 && group["leader"].is_number();
     let group = ctl.until(one, one, is_led).await;
-    let has_zones = |code, all: &Value| {
-        code == 0 && is_complete(all) && all.to_string().matches("zone-").count() >= 3
+    let is_surveyed = |code, all: &Value| {
+        let has_spare = all["leader"]["status"]["caveats"]["spare"].is_number();
+        code == 0 && is_complete(all) && has_spare && all.to_string().matches("zone-").count() >= 3
     };
-    ctl.until("status", "status", has_zones).await;
-    ctl.run(&[("members", 0), ("groups", 0), ("groups --unhealthy", 0), ("plan", 0)]).await;
+    ctl.until("status", "status", is_surveyed).await;
+    for line in ["members", "groups --unhealthy", "groups", "plan"] {
+        ctl.until(line, line, |code, _| code == 0).await;
+    }
     for line in ["members", "compare", "snapshot", "backup file", "retry"] {
         ctl.run(&[(&format!("{line} --group ledger/a"), 0)]).await;
     }
