@@ -43,9 +43,9 @@ const BOUNDS: [Bound; 3] = [
     },
 ];
 
-/// Maximum instructions of a call on x86-64, summed over the three nodes. Each bound is a tenth
-/// above the count of the build in CI. With Cargo's default of 16 code generation units, the counts
-/// are 6 % higher than there.
+/// Maximum instructions of a call on x86-64, summed over the three nodes. Each bound is at most
+/// 5 % above the count of the build in CI. With Cargo's default of 16 code generation units, the
+/// counts are 6 % higher than there.
 const INSTRUCTIONS: [(&str, u64); 2] = [("write", 83_000), ("read", 60_500)];
 
 /// The same for the calls in `paths`. That build does not optimise SQLite, whose threads also make
