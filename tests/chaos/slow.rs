@@ -37,7 +37,8 @@ pub(crate) async fn run(program: &Program, dir: &Path, seed: u64) -> Result<Stri
         put(&mut client, &format!("/kv/{n}"), &value).await?;
     }
     let applied = |s: &Value| s["applied"].as_u64().unwrap_or(0);
-    let all = applied(&cluster.wait_until(leader, "leading", |s| s["role"] == "leader").await?);
+    // It has acknowledged the writes, but a stall of the machine may have ended its leadership.
+    let all = applied(&cluster.wait_until(leader, "answering", |_| true).await?);
     for other in [1, 2] {
         cluster.network.set(other, late, Mode::Throttle(RATE))?;
     }
