@@ -3,7 +3,6 @@
 use std::path::Path;
 use std::time::Duration;
 
-use serde_json::Value;
 use support::client::Client;
 use tokio::time::Instant;
 
@@ -36,15 +35,12 @@ pub(crate) async fn run(program: &Program, dir: &Path, seed: u64) -> Result<Stri
     for n in 0..VALUES {
         put(&mut client, &format!("/kv/{n}"), &value).await?;
     }
-    let applied = |s: &Value| s["applied"].as_u64().unwrap_or(0);
-    // It has acknowledged the writes, but a stall of the machine may have ended its leadership.
-    let all = applied(&cluster.wait_until(leader, "answering", |_| true).await?);
     for other in [1, 2] {
         cluster.network.set(other, late, Mode::Throttle(RATE))?;
     }
     let begun = Instant::now();
     cluster.start(late)?;
-    cluster.wait_until(late, "where the others are", |s| applied(s) >= all).await?;
+    cluster.wait_for_catch_up(late).await?;
     let took = begun.elapsed();
     let least = Duration::from_secs_f64((VALUES * SIZE) as f64 / RATE as f64);
     if took < least / 2 {
