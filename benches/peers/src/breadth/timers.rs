@@ -88,6 +88,8 @@ pub async fn commands(cell: &Cell, command: fn(Duration) -> Command) -> Result<C
 
 pub async fn fire(cell: &Cell) -> Result<Cost> {
     let (_, nodes) = send(cell, Command::Set).await?;
+    // A read does not wait for the check of the state's types that may follow the last command.
+    sleep(POLL).await;
     let meter = Meter::start();
     nodes[0].handle.propose(Command::StartIn(Duration::ZERO)).await?;
     for node in &nodes {
