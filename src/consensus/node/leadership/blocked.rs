@@ -92,9 +92,14 @@ pub(in crate::consensus::node) fn step_down(core: &mut Core, vitals: &mut Vitals
     );
     // This report keeps leader weights from bringing the leadership back.
     vitals.record_uncallable(core);
+    abstain(core);
+    true
+}
+
+/// Steps down without a successor, and stays out of the next election.
+pub(super) fn abstain(core: &mut Core) {
     core.election.abstains_until = core.after_timeouts(ABSTAINING_TIMEOUTS);
     core.raw.raft.become_follower(core.term(), raft_rs::INVALID_ID);
-    true
 }
 
 fn is_blocked(core: &Core, id: RaftId) -> bool {

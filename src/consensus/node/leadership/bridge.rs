@@ -14,9 +14,9 @@
 //!   then, no optional transfer goes to either end.
 //!
 //! `probes` has their form on the wire. `health::mesh` uses the same probes to watch the links
-//! between followers.
+//! between followers, and `starved` to find a quorum without the leader.
 
-use super::probes;
+use super::{probes, starved};
 use crate::base::internal::attachment::Probe;
 use crate::consensus::node::core::Core;
 use crate::consensus::node::effect::Effect;
@@ -116,11 +116,15 @@ impl Bridge {
         let tick = core.tick;
         let timeout = core.limits.election_tick;
 
-        let asks = core.is_leader() && others(core).any(|id| is_missing(core, id));
+        let asks_all = starved::may_give_up(core);
+        let asks = asks_all || core.is_leader() && others(core).any(|id| is_missing(core, id));
         let pings = core.peers.iter().any(|(_, peer)| peer.is_cut_off);
         if (asks || pings) && tick >= self.next_probe {
             self.next_probe = tick + timeout / 3;
-            send(core, Probe::Ask(true), |core, id| asks && is_good_choice(core, id));
+            let is_asked = |core: &Core, id| {
+                if asks_all { mesh::takes_part(core, id) } else { is_good_choice(core, id) }
+            };
+            send(core, Probe::Ask(true), |core, id| asks && is_asked(core, id));
             send(core, Probe::Ping(true), |core, id| core.peers[id].is_cut_off);
         }
         if let Some(mesh) = &mut self.mesh
@@ -152,16 +156,20 @@ impl Bridge {
         Some(best)
     }
 
+    /// Whether a member is this voter, or has recently answered its ping.
+    pub(super) fn reaches(&self, voter: RaftId, member: RaftId) -> bool {
+        member == voter || self.reached.iter().any(|p| p.voter == voter && p.member == member)
+    }
+
     /// The fit voter that reaches the most members, if it would be a better leader.
     fn search(&mut self, core: &Core) -> Option<RaftId> {
         let is_recent = |at: u64| core.tick - at <= core.limits.election_tick;
         self.reached.retain(|ping| core.is_leader() && is_recent(ping.tick));
 
         let reached = |voter: RaftId| self.reached.iter().filter(move |ping| ping.voter == voter);
-        let reaches = |voter, id| id == voter || reached(voter).any(|ping| ping.member == id);
         let is_better = |voter: &RaftId| {
             reached(*voter).any(|ping| is_missing(core, ping.member))
-                && others(core).all(|id| reaches(*voter, id) || is_missing(core, id))
+                && others(core).all(|id| self.reaches(*voter, id) || is_missing(core, id))
                 && is_good_choice(core, *voter)
         };
         let best = others(core).filter(is_better).max_by_key(|voter| reached(*voter).count());

@@ -21,6 +21,8 @@ pub(super) struct Checkpoint {
     pub(super) was_last: bool,
     /// The file of the newest snapshot is kept until this tick.
     keep_until: u64,
+    /// It is also kept for as long as this is the commit index.
+    keep_at: Option<Index>,
     /// The number of the batch that records a checkpoint, and the index of the checkpoint.
     recording: Option<(u64, Index)>,
 }
@@ -39,11 +41,18 @@ impl Checkpoint {
         let Some(meta) = core.cache().snapshot_meta() else { return false };
         let limit = core.config.snapshot_bytes.max(meta.size);
         let is_cheaper = core.bytes_emitted_after(meta.position.index) <= limit;
-        pins::files(core).next().is_some() || (core.tick < self.keep_until && is_cheaper)
+        let is_kept = core.tick < self.keep_until || self.keep_at == Some(core.commit());
+        pins::files(core).next().is_some() || (is_kept && is_cheaper)
     }
 }
 
 impl Snapshots {
+    /// Keeps the file of the snapshot that is being taken until this node learns of another commit.
+    /// If the quorum still needs it when this node leads again, it need not be taken anew (R72).
+    pub(in crate::consensus::node) fn keep_file_until_commit(&mut self, core: &Core) {
+        self.checkpoint.keep_at = Some(core.commit());
+    }
+
     /// In how many milliseconds a checkpoint may delete the snapshot file, if that is still ahead.
     #[cfg(feature = "groups")]
     pub(in crate::consensus::node) fn file_expires_in(&self, core: &Core) -> Option<u64> {

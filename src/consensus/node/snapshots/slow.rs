@@ -19,6 +19,7 @@ use super::{Snapshots, pins};
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
 use crate::consensus::node::event::Purpose;
+use crate::consensus::node::leadership::starved::starves_quorum;
 use crate::consensus::node::successor::is_good_choice;
 use crate::types::{Index, Member, MemberRole, RaftId};
 
@@ -136,10 +137,10 @@ impl Snapshots {
             is_declined
         };
 
-        // If evicted entries are unreadable, the peer may be a voter that the quorum needs. No
-        // entry is then committed, so no successor may ever be fit (R28).
+        // While the quorum waits for this snapshot, nothing is committed, so no successor may ever be
+        // fit. If evicted entries are unreadable, that is assumed whenever a peer needs one (R28).
         let is_log_unreadable = core.cache().gone_through() > core.compacted();
-        let is_pressing = need == Some(Need::Peer) && is_log_unreadable;
+        let is_pressing = starves_quorum(core) || (need == Some(Need::Peer) && is_log_unreadable);
         if !may_wait || is_pressing || need == Some(Need::FileNow) {
             return Decision::Take;
         }

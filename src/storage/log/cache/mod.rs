@@ -198,6 +198,15 @@ impl LogCache {
         pinned.into_iter().chain(newest.filter(|_| !self.snapshot_lost))
     }
 
+    /// The first of [`LogCache::snapshots_for`] that has at least this index, whose members include
+    /// the receiver (H13), and above which the log continues.
+    pub(crate) fn sendable_snapshot(&self, to: RaftId, least: Index) -> Option<&SnapshotMeta> {
+        self.snapshots_for(to).find(|m| {
+            (m.membership.conf_state.contains(to) || zoo::has(Bug::SnapshotWithoutReceiver))
+                && m.position.index >= least.max(self.gone_through())
+        })
+    }
+
     /// Replaces the snapshot by one whose file can be read.
     pub(crate) fn set_snapshot(&mut self, meta: SnapshotMeta) {
         self.snapshot = Some(meta);
@@ -309,15 +318,9 @@ impl Storage for LogCache {
         Ok(self.last())
     }
 
-    /// Returns the snapshot only if its file can be read, its members include the receiver (H13),
-    /// and the log continues above it. Otherwise a new snapshot is requested.
+    /// Requests a new snapshot if none can be sent.
     fn snapshot(&self, request_index: u64, to: RaftId) -> raft_rs::Result<eraftpb::Snapshot> {
-        let fits = |m: &&SnapshotMeta| {
-            (m.membership.conf_state.contains(to) || zoo::has(Bug::SnapshotWithoutReceiver))
-                && m.position.index >= request_index
-                && m.position.index >= self.gone_through()
-        };
-        match self.snapshots_for(to).find(fits) {
+        match self.sendable_snapshot(to, request_index) {
             Some(meta) => Ok(header(meta)),
             None => {
                 self.wanted.set(true);
