@@ -16,7 +16,7 @@
 //! `probes` has their form on the wire. `health::mesh` uses the same probes to watch the links
 //! between followers, and `starved` to find a quorum without the leader.
 
-use super::{probes, starved};
+use super::probes;
 use crate::base::internal::attachment::Probe;
 use crate::consensus::node::core::Core;
 use crate::consensus::node::effect::Effect;
@@ -107,16 +107,17 @@ impl Bridge {
         }
     }
 
-    /// Sends the probes that are due. Returns the voter to transfer leadership to now, if any.
+    /// Sends the probes that are due. Returns the voter to transfer leadership to now, if any. With
+    /// `asks_all`, every voter that this leader hears must probe, even one that cannot take over.
     pub(in crate::consensus::node) fn tick(
         &mut self,
         core: &mut Core,
         is_transferring: bool,
+        asks_all: bool,
     ) -> Option<RaftId> {
         let tick = core.tick;
         let timeout = core.limits.election_tick;
 
-        let asks_all = starved::may_give_up(core);
         let asks = asks_all || core.is_leader() && others(core).any(|id| is_missing(core, id));
         let pings = core.peers.iter().any(|(_, peer)| peer.is_cut_off);
         if (asks || pings) && tick >= self.next_probe {

@@ -15,7 +15,7 @@ use super::blocked;
 use super::bridge::Bridge;
 use crate::consensus::node::core::Core;
 use crate::consensus::node::snapshots::Snapshots;
-use crate::types::{Index, RaftId, Term};
+use crate::types::{Index, Term};
 
 /// For how many election timeouts a leader waits for its snapshot, although the others could take over.
 const PATIENCE_TIMEOUTS: u64 = 10;
@@ -62,28 +62,10 @@ impl Starvation {
     }
 }
 
-/// Whether this node leads, and can commit nothing until it has a snapshot for a voter.
-pub(in crate::consensus::node) fn starves_quorum(core: &Core) -> bool {
-    // A new leader hears the rejection of a starved voter before the others have synced its entry.
-    core.is_leader()
-        && !core.is_new_leader()
-        && !core.is_quorum(|id| core.keeps_up(id))
-        && core.is_quorum(|id| core.keeps_up(id) || is_starved(core, id))
-}
-
 /// Whether this leader looks for a quorum that can do without it. The snapshots of many groups wait
 /// for each other, so their leaders would all give up although their Stores work.
 pub(super) fn may_give_up(core: &Core) -> bool {
-    !core.hosting.is_hosted() && starves_quorum(core)
-}
-
-fn is_starved(core: &Core, id: RaftId) -> bool {
-    let cache = core.cache();
-    let can_send =
-        || cache.sendable_snapshot(id, 0).is_some() && core.is_source(core.raft_id(), id);
-    core.is_active(id)
-        && core.progress(id).is_some_and(|progress| progress.next_idx <= cache.gone_through())
-        && !can_send()
+    !core.hosting.is_hosted() && core.starves_quorum()
 }
 
 /// Whether one of the other voters reaches a quorum without this leader, and without the voters

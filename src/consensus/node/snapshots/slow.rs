@@ -19,7 +19,6 @@ use super::{Snapshots, pins};
 use crate::base::zoo::{self, Bug};
 use crate::consensus::node::core::Core;
 use crate::consensus::node::event::Purpose;
-use crate::consensus::node::leadership::starved::starves_quorum;
 use crate::consensus::node::successor::is_good_choice;
 use crate::types::{Index, Member, MemberRole, RaftId};
 
@@ -140,7 +139,7 @@ impl Snapshots {
         // While the quorum waits for this snapshot, nothing is committed, so no successor may ever be
         // fit. If evicted entries are unreadable, that is assumed whenever a peer needs one (R28).
         let is_log_unreadable = core.cache().gone_through() > core.compacted();
-        let is_pressing = starves_quorum(core) || (need == Some(Need::Peer) && is_log_unreadable);
+        let is_pressing = core.starves_quorum() || (need == Some(Need::Peer) && is_log_unreadable);
         if !may_wait || is_pressing || need == Some(Need::FileNow) {
             return Decision::Take;
         }
