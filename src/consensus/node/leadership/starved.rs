@@ -1,9 +1,9 @@
 //! Deposes a leader that has no snapshot for a voter which its quorum needs (R72).
 //!
-//! Such a voter is *starved*. It answers heartbeats, so it satisfies check-quorum and ignores the
-//! campaigns of a voter that has the log, but is cut off from the leader. It can neither help to
-//! commit nor take over. If the Store of the leader hangs or fails in its snapshots, that would last
-//! for ever.
+//! Such a voter is *starved*. It can neither help to commit nor take over. But it answers heartbeats,
+//! so it satisfies check-quorum, and it ignores campaigns. So a voter that has the log and is cut off
+//! from the leader wins no election. If the Store of the leader hangs or fails in its snapshots, that
+//! would last for ever.
 //!
 //! Invariants:
 //! - A leader stays unless the probes of `bridge` show that a voter reaches a quorum without it. So
