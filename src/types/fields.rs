@@ -73,7 +73,10 @@ impl Sink for Vec<u8> {
     fn part(&mut self, field: u64, part: &impl Part) {
         self.varint(field << 3 | BYTES);
         if !part.is_short() {
-            self.varint(part.length() as u64);
+            let length = part.length();
+            self.varint(length as u64);
+            // A large field would otherwise fill the buffer exactly, and the next one would move it.
+            self.reserve(length);
             return part.write(self);
         }
 

@@ -44,7 +44,7 @@ impl Part for Message {
         out.number(11, inner.request_snapshot);
         out.number(12, inner.reject.into());
         out.number(13, inner.reject_hint);
-        out.bytes(14, &inner.context);
+        out.shared(14, &inner.context);
         out.number(15, inner.priority as u64);
         out.number(16, aside.applied);
         out.number(17, aside.health.into());
@@ -244,6 +244,14 @@ mod tests {
             encode(messages.iter(), &mut wire);
             assert_eq!(wire, generated_encode(&messages), "{size} bytes");
         }
+    }
+
+    #[test]
+    fn the_fields_behind_a_large_entry_do_not_make_the_buffer_grow() {
+        let (mut message, mut wire) = (recorder::append(1, 2, 3, 100_000), Vec::new());
+        message.inner.commit = 3;
+        encode([message].iter(), &mut wire);
+        assert_eq!(wire.capacity(), wire.len());
     }
 
     #[test]

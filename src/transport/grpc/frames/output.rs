@@ -1,5 +1,5 @@
-//! The bytes that wait to be sent. Large entries are not copied into them, because the log keeps
-//! those anyway, and each lane would make its own copy.
+//! The bytes that wait to be sent. Large entries and large bundles of many groups are not copied
+//! into them, but written from where they are.
 
 use std::collections::VecDeque;
 
@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::types::fields::{Part, Sink};
 
-/// From this size on, a copy of an entry costs more than the two further writes that replace it.
+/// From this size on, a copy costs more than the two further writes that replace it.
 const SHARED_FROM: usize = 64 << 10;
 /// The buffer shrinks to this many bytes once it is sent.
 const MAX_KEPT_BUFFER: usize = 2 << 20;
@@ -17,7 +17,7 @@ pub(super) struct Output {
     pub(super) buffer: Vec<u8>,
     /// How many bytes of `buffer` the socket has taken.
     written: usize,
-    /// What is left of each large entry, and the place in `buffer` at which it belongs.
+    /// What is left of each large entry or bundle, and the place in `buffer` at which it belongs.
     shared: VecDeque<(usize, Bytes)>,
 }
 

@@ -4,6 +4,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 
 use super::*;
 use crate::base::pb;
+use crate::transport::convert::from_batch;
 
 type Frames = super::Frames<DuplexStream>;
 
@@ -62,6 +63,23 @@ proptest! {
             while near.receive::<pb::Batch>().await.is_ok() {}
         });
     }
+}
+
+/// The context has the items of many groups, and is the last field of its frame.
+#[tokio::test(start_paused = true)]
+async fn large_bundles_are_sent_without_a_copy() {
+    let (mut near, mut far) = ends(1000);
+    let batches = [100_000, 3, 200_000, 70_000].map(chunk);
+    for batch in &batches {
+        near.push_batch(from_batch(batch.clone()).unwrap().iter());
+    }
+    assert!(near.output.buffer.len() < 100, "a bundle was copied");
+    let receive = async {
+        for batch in &batches {
+            assert!(far.receive::<pb::Batch>().await.unwrap() == *batch);
+        }
+    };
+    tokio::join!(near.flush(), receive).0.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
