@@ -116,7 +116,7 @@ pub(in crate::consensus::node) fn snapshot_failure(
 ) -> Option<String> {
     let reason = if core.disk.is_store_full() { "the disk of the Store is full" } else { failure };
     let is_stuck = !reason.is_empty()
-        && core.progress(id)?.next_idx <= core.cache().gone_through()
+        && core.needs_snapshot(id)
         && core.cache().snapshots_for(id).next().is_none();
     is_stuck.then(|| reason.chars().take(MAX_REASON_CHARS).collect())
 }
