@@ -12,11 +12,12 @@ declare -A lanes=(
 # The order of the steps if whole lanes share a machine: builds run beside the steps that mostly wait. A build locks
 # its profile, so no step of that profile begins while one runs in the background.
 schedule_quick() {
-  beside format scripts
+  beside scripts
   run build kv-cluster clients
   await
-  # The lints come last, because they can use both cores up to their end.
-  beside lints
+  # The lints fill the time in which the tests wait for syncs. The tests begin while `format` runs, because they would
+  # otherwise race clippy for the lock, and might wait for all of it.
+  beside format lints
   run tests real-tests
   await
 }
