@@ -248,8 +248,9 @@ mod tests {
 
     #[test]
     fn the_fields_behind_a_large_entry_do_not_make_the_buffer_grow() {
-        let (mut message, mut wire) = (recorder::append(1, 2, 3, 100_000), Vec::new());
+        let mut message = recorder::append(1, 2, 3, 100_000);
         message.inner.commit = 3;
+        let mut wire = Vec::new();
         encode([message].iter(), &mut wire);
         assert_eq!(wire.capacity(), wire.len());
     }
